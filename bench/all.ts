@@ -1,15 +1,15 @@
 /** `npm run bench -- all`: measures the suites one after the other, and writes the page after each. */
-import { entries } from './contenders.js';
-import { goals } from './goals.js';
-import { type Line, type Outcome, readLines, wholeBench } from './harness/lines.js';
-import { nextPage, readPage, renewPage, replaceCases } from './harness/page.js';
-import { writeReport } from './harness/report.js';
-import { nextShare, roundsMin } from './harness/schedule.js';
-import { Sheet } from './harness/sheet.js';
-import { alignRows } from './harness/table.js';
-import { judge, verdictRows } from './harness/verdicts.js';
-import { type BenchOptions, isKept } from './options.js';
-import { chooseSuites, type Suite, suites } from './suites.js';
+import { entries } from './contenders.ts';
+import { goals } from './goals.ts';
+import { type Line, type Outcome, readLines, wholeBench } from './harness/lines.ts';
+import { nextPage, readPage, renewPage, replaceCases } from './harness/page.ts';
+import { writeReport } from './harness/report.ts';
+import { nextShare, roundsMin } from './harness/schedule.ts';
+import { Sheet } from './harness/sheet.ts';
+import { alignRows } from './harness/table.ts';
+import { judge, verdictRows } from './harness/verdicts.ts';
+import { type BenchOptions, isKept } from './options.ts';
+import { chooseSuites, type Suite, suites } from './suites.ts';
 
 /** Returns the exit code: 1 if scalebus failed in a suite. A missed goal is no failure. */
 export async function runAll(options: BenchOptions): Promise<number> {

@@ -1,24 +1,24 @@
 /** The benches, in order of importance. */
-import { copiesBench } from './copies/suite.js';
-import { gatewayBench } from './gateway/suite.js';
-import type { Bench } from './harness/run.js';
-import { logBench } from './log/suite.js';
-import { bridgeBench } from './bridge/suite.js';
-import { objectsBench } from './objects/suite.js';
-import { registryBench } from './registry/suite.js';
-import { rulesBench } from './rules/suite.js';
-import { busBench } from './suite/bus.js';
-import { failureBench } from './suite/failure.js';
-import { interestBench } from './suite/interest.js';
-import { latencyBench } from './suite/latency.js';
-import { localBench } from './suite/local.js';
-import { loneBench } from './suite/lone.js';
-import { microBench } from './suite/micro.js';
-import { releaseBench } from './suite/release.js';
-import { rpcBench } from './suite/rpc.js';
-import { scaleBench } from './suite/scale.js';
-import { startupBench } from './suite/startup.js';
-import { streamBench } from './suite/stream.js';
+import { copiesBench } from './copies/suite.ts';
+import { gatewayBench } from './gateway/suite.ts';
+import type { Bench } from './harness/run.ts';
+import { logBench } from './log/suite.ts';
+import { bridgeBench } from './bridge/suite.ts';
+import { objectsBench } from './objects/suite.ts';
+import { registryBench } from './registry/suite.ts';
+import { rulesBench } from './rules/suite.ts';
+import { busBench } from './suite/bus.ts';
+import { failureBench } from './suite/failure.ts';
+import { interestBench } from './suite/interest.ts';
+import { latencyBench } from './suite/latency.ts';
+import { localBench } from './suite/local.ts';
+import { loneBench } from './suite/lone.ts';
+import { microBench } from './suite/micro.ts';
+import { releaseBench } from './suite/release.ts';
+import { rpcBench } from './suite/rpc.ts';
+import { scaleBench } from './suite/scale.ts';
+import { startupBench } from './suite/startup.ts';
+import { streamBench } from './suite/stream.ts';
 
 /** Every bench that measures contenders. */
 export const benches: readonly Bench[] = [

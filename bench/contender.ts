@@ -1,6 +1,6 @@
 /** What a system under test must offer, and the list of systems. Each adapter is one file that exports `contender`. */
-import type { StoreType } from './harness/store-servers.js';
-import type { BytesAs, Payload } from './payload.js';
+import type { StoreType } from './harness/store-servers.ts';
+import type { BytesAs, Payload } from './payload.ts';
 
 /** What an adapter is told. */
 export interface Setup {

@@ -1,11 +1,11 @@
 /** Every system that the bench knows, in the order in which rounds go. */
 import { join } from 'node:path';
-import type { Entry, Kind, ServerProgram } from './contender.js';
-import { listCopyEntries } from './copies/entries.js';
-import { listJobEntries } from './jobs/entries.js';
-import { ruleEntries } from './rules/entries.js';
-import { rootDir } from './harness/paths.js';
-import type { Payload } from './payload.js';
+import type { Entry, Kind, ServerProgram } from './contender.ts';
+import { listCopyEntries } from './copies/entries.ts';
+import { listJobEntries } from './jobs/entries.ts';
+import { ruleEntries } from './rules/entries.ts';
+import { rootDir } from './harness/paths.ts';
+import type { Payload } from './payload.ts';
 
 export const natsServer: ServerProgram = {
   program: 'nats-server',

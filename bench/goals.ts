@@ -1,5 +1,5 @@
 /** The goals at the top of the page. Each is computed from the figures of one run. */
-import type { Cell, Goal } from './harness/verdicts.js';
+import type { Cell, Goal } from './harness/verdicts.ts';
 
 /** The names of the cases of `plant`. */
 export function toPlantCase(rate: number, devices = 3000, lingerMaxMs?: number): string {

@@ -1,17 +1,17 @@
 /** `npm run bench`: chooses benches, runs them, and ends with 1 when one of ours or of the limit broke. */
 import { resolve } from 'node:path';
-import { runAll, runReport } from './all.js';
-import { benches } from './catalogue.js';
-import { entries } from './contenders.js';
-import { nodeFlagsVariable } from './harness/agents.js';
-import { compile } from './harness/compile.js';
-import { profileDirVariable } from './harness/profile.js';
-import { runBench } from './harness/run.js';
-import { alignRows } from './harness/table.js';
-import { type BenchOptions, headlineName, parseOptions } from './options.js';
-import { others } from './others.js';
-import { namesToText, splitTools } from './profiling-tools.js';
-import { suites } from './suites.js';
+import { runAll, runReport } from './all.ts';
+import { benches } from './catalogue.ts';
+import { entries } from './contenders.ts';
+import { nodeFlagsVariable } from './harness/agents.ts';
+import { compile } from './harness/compile.ts';
+import { profileDirVariable } from './harness/profile.ts';
+import { runBench } from './harness/run.ts';
+import { alignRows } from './harness/table.ts';
+import { type BenchOptions, headlineName, parseOptions } from './options.ts';
+import { others } from './others.ts';
+import { namesToText, splitTools } from './profiling-tools.ts';
+import { suites } from './suites.ts';
 
 // All processes of a bench are started with the program of this one, and the lines name its version.
 const args = process.argv.slice(2);

@@ -1,7 +1,7 @@
 /** Reads the command line. */
 import { Command, InvalidArgumentError } from 'commander';
-import { parsePayload, type Payload } from './payload.js';
-import { namesToText } from './profiling-tools.js';
+import { parsePayload, type Payload } from './payload.ts';
+import { namesToText } from './profiling-tools.ts';
 
 /** What was asked for; `undefined` leaves the choice to the bench. */
 export interface BenchOptions {

@@ -2,15 +2,15 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { compiledPath, rootDir } from './harness/paths.js';
-import { runHistoryBench } from './history/history-bench.js';
-import { runJobsBench } from './jobs/jobs-bench.js';
-import { runProcessesBench } from './processes/processes-bench.js';
-import { runMqttBench } from './mqtt/mqtt-bench.js';
-import { runPlantBench } from './plant/plant-bench.js';
-import { runSoak } from './plant/soak.js';
-import { runHeadline, runNoise } from './headline/run.js';
-import { type BenchOptions, headlineName } from './options.js';
+import { compiledPath, rootDir } from './harness/paths.ts';
+import { runHistoryBench } from './history/history-bench.ts';
+import { runJobsBench } from './jobs/jobs-bench.ts';
+import { runProcessesBench } from './processes/processes-bench.ts';
+import { runMqttBench } from './mqtt/mqtt-bench.ts';
+import { runPlantBench } from './plant/plant-bench.ts';
+import { runSoak } from './plant/soak.ts';
+import { runHeadline, runNoise } from './headline/run.ts';
+import { type BenchOptions, headlineName } from './options.ts';
 
 /** Something that `npm run bench -- <name>` does besides measuring contenders. */
 export interface Other {
@@ -164,7 +164,7 @@ export const others: readonly Other[] = [
       'time without a success while real nodes are stopped, killed, paused, partitioned, slow or added; needs Linux and root',
     smoke: false,
     ownArguments: false,
-    run: () => runNode(['--import', './scripts/typescript.js', 'test/faults/measure.ts']),
+    run: () => runNode(['test/faults/measure.ts']),
   },
   {
     name: 'processes',

@@ -1,18 +1,18 @@
 /** The sections of the page, in order, with what measures each. */
-import { benches } from './catalogue.js';
-import { measureStorms } from './fleet/storm/suite.js';
-import type { Outcome } from './harness/lines.js';
-import { measureProgram } from './harness/program-lines.js';
-import { runBench } from './harness/run.js';
-import { runHistoryBench } from './history/history-bench.js';
-import { runJobsBench } from './jobs/jobs-bench.js';
-import { runMqttBench } from './mqtt/mqtt-bench.js';
-import { type BenchOptions, soakMinutes } from './options.js';
-import { others } from './others.js';
-import { flatnessText } from './plant/flatness.js';
-import { runPlantBench } from './plant/plant-bench.js';
-import { runSoak } from './plant/soak.js';
-import { runProcessesBench } from './processes/processes-bench.js';
+import { benches } from './catalogue.ts';
+import { measureStorms } from './fleet/storm/suite.ts';
+import type { Outcome } from './harness/lines.ts';
+import { measureProgram } from './harness/program-lines.ts';
+import { runBench } from './harness/run.ts';
+import { runHistoryBench } from './history/history-bench.ts';
+import { runJobsBench } from './jobs/jobs-bench.ts';
+import { runMqttBench } from './mqtt/mqtt-bench.ts';
+import { type BenchOptions, soakMinutes } from './options.ts';
+import { others } from './others.ts';
+import { flatnessText } from './plant/flatness.ts';
+import { runPlantBench } from './plant/plant-bench.ts';
+import { runSoak } from './plant/soak.ts';
+import { runProcessesBench } from './processes/processes-bench.ts';
 
 /** One bench as `npm run bench -- all` runs it. */
 export interface Suite {

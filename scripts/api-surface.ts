@@ -67,7 +67,7 @@ function targetOf(path: string, from: ts.Expression, read: ReadText): Exports | 
   const name = ts.isStringLiteral(from) ? from.text : from.getText();
   if (!name.startsWith('.')) return `from ${name}`;
   const target = posix.normalize(posix.join(posix.dirname(path), name));
-  return exportsOf(target.replace(/\.js$/, '.ts'), read);
+  return exportsOf(target, read);
 }
 
 function declarationsOf(statement: ts.Statement): ReadonlyArray<readonly [string, string]> {

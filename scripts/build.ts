@@ -1,9 +1,9 @@
 /** Emits the package to dist/: the declarations that users can reach, bundled JavaScript, and a command that can be executed. */
 import { appendFileSync, chmodSync, cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeDeclarations } from './declarations.js';
-import { bundleOnce } from './package/bundle-once.js';
-import { findCommit } from './package/find-commit.js';
+import { writeDeclarations } from './declarations.ts';
+import { bundleOnce } from './package/bundle-once.ts';
+import { findCommit } from './package/find-commit.ts';
 
 rmSync('dist', { recursive: true, force: true });
 await writeDeclarations('dist');

@@ -4,10 +4,10 @@
  */
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { findUnitTests } from './tests/affected.js';
-import { listChangedFiles } from './tests/changed-files.js';
-import { mochaCommand } from './tests/mocha-command.js';
-import { listTestFiles, setOfFile, slowMarker } from './tests/sets.js';
+import { findUnitTests } from './tests/affected.ts';
+import { listChangedFiles } from './tests/changed-files.ts';
+import { mochaCommand } from './tests/mocha-command.ts';
+import { listTestFiles, setOfFile, slowMarker } from './tests/sets.ts';
 
 const [base = 'HEAD'] = process.argv.slice(2);
 const changed = listChangedFiles(base);

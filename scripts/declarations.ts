@@ -2,13 +2,13 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path/posix';
-import { entryPoints } from './api-surface.js';
-import { fewerCollections } from './package/bundle-once.js';
-import { describeDeclarations } from './package/describe-declarations.js';
-import { pruneDeclarations } from './package/prune-declarations.js';
+import { entryPoints } from './api-surface.ts';
+import { fewerCollections } from './package/bundle-once.ts';
+import { describeDeclarations } from './package/describe-declarations.ts';
+import { pruneDeclarations } from './package/prune-declarations.ts';
 
-/** A relative path in `from './x.js'`, `import('./x.js')` or `import './x.js'`. */
-const relativeImport = /(\bfrom |\bimport\(|\bimport )(['"])(\.{1,2}\/[^'"]+)\.js\2/g;
+/** A relative path in `from './x.ts'`, `import('./x.ts')` or `import './x.ts'`. */
+const relativeImport = /(\bfrom |\bimport\(|\bimport )(['"])(\.{1,2}\/[^'"]+)\.ts\2/g;
 
 /** Declaration files without their extension, such as `testing/index`. */
 const entries = Object.values(entryPoints).map((path) => path.replaceAll(/^src\/|\.ts$/g, ''));
@@ -38,9 +38,10 @@ async function copyDeclarations(from: string, to: string): Promise<void> {
     mkdirSync(join(to, dirname(path)), { recursive: true });
     writeFileSync(join(to, `${path}.d.cts`), text.replaceAll(relativeImport, '$1$2$3.cjs$2'));
     if (!hasBothForms(path)) continue;
-    const asModule = text.replaceAll(relativeImport, (all, start: string, quote: string, target: string) =>
-      hasBothForms(join(dirname(path), target)) ? all : `${start}${quote}${target}.cjs${quote}`,
-    );
+    const asModule = text.replaceAll(relativeImport, (_all, start: string, quote: string, target: string) => {
+      const extension = hasBothForms(join(dirname(path), target)) ? 'js' : 'cjs';
+      return `${start}${quote}${target}.${extension}${quote}`;
+    });
     writeFileSync(join(to, `${path}.d.ts`), asModule);
   }
 }

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
 import { build, type Plugin } from 'esbuild';
 import ts from 'typescript';
-import type { createSchemas } from '../src/cli/file-schemas.js';
+import type { createSchemas } from '../src/cli/file-schemas.ts';
 
 const checkout = resolve(import.meta.dirname, '..');
 
@@ -53,7 +53,7 @@ function keepComments(constants: ReadonlyMap<string, readonly string[]>): Plugin
       bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
         const text = readFileSync(path, 'utf8');
         const names = constants.get(relative(checkout, path).replaceAll('\\', '/')) ?? [];
-        const code = text.includes('/kinds.js') ? wrapProperties(path, text) : text;
+        const code = text.includes('/kinds.ts') ? wrapProperties(path, text) : text;
         return { contents: code + names.map((name) => `export { ${name} as $${name} };`).join(''), loader: 'ts' };
       });
     },

@@ -6,15 +6,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { chooseGates, type Counts, type Stage } from './gates/gate.js';
-import { listInstalls } from './gates/installs.js';
-import { listCiStages, listLongStages } from './gates/list.js';
-import { Progress } from './gates/progress.js';
-import { hasNamespaces } from './gates/run-command.js';
-import { runGate } from './gates/run-gate.js';
-import { runStages } from './gates/schedule.js';
-import { describeTimes, type Span } from './gates/times.js';
-import { describeCheckout, findBaseOfChange, listChangedFiles } from './tests/changed-files.js';
+import { chooseGates, type Counts, type Stage } from './gates/gate.ts';
+import { listInstalls } from './gates/installs.ts';
+import { listCiStages, listLongStages } from './gates/list.ts';
+import { Progress } from './gates/progress.ts';
+import { hasNamespaces } from './gates/run-command.ts';
+import { runGate } from './gates/run-gate.ts';
+import { runStages } from './gates/schedule.ts';
+import { describeTimes, type Span } from './gates/times.ts';
+import { describeCheckout, findBaseOfChange, listChangedFiles } from './tests/changed-files.ts';
 
 const command = new Command('npm run all --')
   .argument('[gates...]', 'only these gates, such as lint, servers or servers/java')

@@ -5,14 +5,14 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import { expectedOf } from '../src/config/field-errors.js';
-import { type Field, formOf, isAllowedInFile, type Shape, findShortName } from '../src/config/field.js';
-import { defaultOf } from '../src/config/json-schema.js';
-import { durationToText, sizeToText } from '../src/config/units.js';
-import { headingToAnchor } from '../test/docs/links.js';
-import { loadDescribed } from './described-fields.js';
-import { toCode, toMarkdownTable } from './reference/markdown-table.js';
-import { splitIntoSections } from './reference/option-sections.js';
+import { expectedOf } from '../src/config/field-errors.ts';
+import { type Field, formOf, isAllowedInFile, type Shape, findShortName } from '../src/config/field.ts';
+import { defaultOf } from '../src/config/json-schema.ts';
+import { durationToText, sizeToText } from '../src/config/units.ts';
+import { headingToAnchor } from '../test/docs/links.ts';
+import { loadDescribed } from './described-fields.ts';
+import { toCode, toMarkdownTable } from './reference/markdown-table.ts';
+import { splitIntoSections } from './reference/option-sections.ts';
 
 const marked = /^(<!-- options (\S+) (\w+)([^>]*)-->\n)[^]*?^<!-- end -->/gm;
 const commonPage = 'docs/reference/common-options.md';

@@ -14,5 +14,5 @@ const startedIn = realpathSync(process.env.INIT_CWD ?? checkout);
 const isOwnInstall = !relative(checkout, startedIn).startsWith('..');
 
 if (!isOwnInstall && !existsSync(join(checkout, 'dist/index.js'))) {
-  execFileSync(process.execPath, ['--import', 'tsx', 'scripts/build.ts'], { cwd: checkout, stdio: 'inherit' });
+  execFileSync(process.execPath, ['scripts/build.ts'], { cwd: checkout, stdio: 'inherit' });
 }

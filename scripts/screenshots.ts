@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type ConsoleTab, openConsoleTab } from '../test/servers/console/console-tab.js';
-import { password, startCluster } from './screenshots/start-cluster.js';
+import { type ConsoleTab, openConsoleTab } from '../test/servers/console/console-tab.ts';
+import { password, startCluster } from './screenshots/start-cluster.ts';
 
 /** The package has the pictures too, and its size is limited. */
 const pictureBytesMax = 60_000;

@@ -2,12 +2,12 @@
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build, serve } from 'vitepress';
-import { writeDeclarations } from './declarations.js';
-import { apiToPages } from './site/api-pages.js';
-import { readApi } from './site/api.js';
-import { contentsToLlmsText, readContents } from './site/contents.js';
-import { findDeadLinks } from './site/dead-links.js';
-import { collectPages } from './site/pages.js';
+import { writeDeclarations } from './declarations.ts';
+import { apiToPages } from './site/api-pages.ts';
+import { readApi } from './site/api.ts';
+import { contentsToLlmsText, readContents } from './site/contents.ts';
+import { findDeadLinks } from './site/dead-links.ts';
+import { collectPages } from './site/pages.ts';
 
 const [source, types, output] = ['.site/source', '.site/types', '.site/dist'];
 
@@ -25,7 +25,7 @@ for (const [path, text] of [...pages, ...apiPages]) {
 }
 for (const path of pictures) cpSync(path, join(source, path));
 write(join(source, 'public/llms.txt'), contentsToLlmsText(contents));
-write(join(source, '.vitepress/config.ts'), "export { config as default } from '../../../scripts/site/config.js';");
+write(join(source, '.vitepress/config.ts'), "export { config as default } from '../../../scripts/site/config.ts';");
 write(
   join(source, '.vitepress/theme/index.js'),
   // Our styles come last, so that they win.

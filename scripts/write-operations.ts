@@ -1,5 +1,5 @@
 /** `npm run operations`: writes the files that follow from the declared operations. */
 import { writeFileSync } from 'node:fs';
-import { generatedFiles } from './api/generated-files.js';
+import { generatedFiles } from './api/generated-files.ts';
 
 for (const [path, create] of generatedFiles) writeFileSync(path, await create());

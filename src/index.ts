@@ -4,18 +4,18 @@
  */
 
 // Nodes and their options
-export { createNode } from './node/create-node.js';
-export type { ClusterNode } from './node/cluster-node.js';
-export type { EngineName, NodeOptions } from './node/options/node-options.js';
-export type { CoreNodeOptions, TlsOptions } from './node/options/core-options.js';
-export type { CoreNode } from './node/core-node.js';
-export type { ProcessFacts } from './base/process-info.js';
-export { packageVersion } from './base/version.js';
-export type { Account, Accounts, PasswordAccount, Role, Roles } from './cluster/access/options.js';
-export { defaultPort, lan, local, type Profile, wan } from './cluster/membership/node-profiles.js';
-export type { StaticNode } from './cluster/membership/static-membership.js';
-export type { NodeState } from './host/host-node.js';
-export type { KeyRing } from './node/key-ring.js';
+export { createNode } from './node/create-node.ts';
+export type { ClusterNode } from './node/cluster-node.ts';
+export type { EngineName, NodeOptions } from './node/options/node-options.ts';
+export type { CoreNodeOptions, TlsOptions } from './node/options/core-options.ts';
+export type { CoreNode } from './node/core-node.ts';
+export type { ProcessFacts } from './base/process-info.ts';
+export { packageVersion } from './base/version.ts';
+export type { Account, Accounts, PasswordAccount, Role, Roles } from './cluster/access/options.ts';
+export { defaultPort, lan, local, type Profile, wan } from './cluster/membership/node-profiles.ts';
+export type { StaticNode } from './cluster/membership/static-membership.ts';
+export type { NodeState } from './host/host-node.ts';
+export type { KeyRing } from './node/key-ring.ts';
 
 // Services and calls
 export {
@@ -29,7 +29,7 @@ export {
   oneWay,
   type ServiceContract,
   stream,
-} from './cluster/rpc/contract.js';
+} from './cluster/rpc/contract.ts';
 export type {
   CallAllResult,
   CallContext,
@@ -45,7 +45,7 @@ export type {
   ServiceClient,
   ServiceHandlers,
   StreamOptions,
-} from './cluster/rpc/service-types.js';
+} from './cluster/rpc/service-types.ts';
 export type {
   ClientOptions,
   IncompatibleInstance,
@@ -53,7 +53,7 @@ export type {
   RpcManager,
   ServiceRegistration,
   WaitOptions,
-} from './cluster/rpc/rpc-manager.js';
+} from './cluster/rpc/rpc-manager.ts';
 export type {
   InstanceEvent,
   InvokeOptions,
@@ -61,22 +61,22 @@ export type {
   RpcApi,
   ServiceDescription,
   ServiceInstance,
-} from './cluster/rpc/api.js';
-export type { CreditRequest, CreditSource } from './cluster/rpc/credit-source.js';
-export { cacheCalls, type CacheCallsOptions, type CallCache } from './cluster/rpc/interceptors/cache-calls.js';
-export { fallbackCalls, type FallbackCallsOptions } from './cluster/rpc/interceptors/fallback-calls.js';
-export { limitCalls, type LimitCallsOptions } from './cluster/rpc/interceptors/limit-calls.js';
-export type { BreakerOptions } from './cluster/rpc/machine/breaker.js';
-export type { RetryOptions } from './cluster/rpc/machine/retry-policy.js';
-export { plainData, type PlainDataSchema } from './cluster/rpc/plain-data.js';
-export type { RpcOptions } from './cluster/rpc/rpc-options.js';
-export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from './cluster/rpc/sources.js';
-export { type CallTracing, traceCalls } from './cluster/rpc/trace-calls.js';
-export type { PlainData } from './io/codec/plain-data-type.js';
-export { type ClassOptions, registerClass } from './io/codec/register-class.js';
+} from './cluster/rpc/api.ts';
+export type { CreditRequest, CreditSource } from './cluster/rpc/credit-source.ts';
+export { cacheCalls, type CacheCallsOptions, type CallCache } from './cluster/rpc/interceptors/cache-calls.ts';
+export { fallbackCalls, type FallbackCallsOptions } from './cluster/rpc/interceptors/fallback-calls.ts';
+export { limitCalls, type LimitCallsOptions } from './cluster/rpc/interceptors/limit-calls.ts';
+export type { BreakerOptions } from './cluster/rpc/machine/breaker.ts';
+export type { RetryOptions } from './cluster/rpc/machine/retry-policy.ts';
+export { plainData, type PlainDataSchema } from './cluster/rpc/plain-data.ts';
+export type { RpcOptions } from './cluster/rpc/rpc-options.ts';
+export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from './cluster/rpc/sources.ts';
+export { type CallTracing, traceCalls } from './cluster/rpc/trace-calls.ts';
+export type { PlainData } from './io/codec/plain-data-type.ts';
+export { type ClassOptions, registerClass } from './io/codec/register-class.ts';
 
 // Events
-export { type DefinedEvent, defineEvent, type EventDefinition } from './cluster/bus/define-event.js';
+export { type DefinedEvent, defineEvent, type EventDefinition } from './cluster/bus/define-event.ts';
 export type {
   BusRequestManyOptions,
   BusRequestOptions,
@@ -88,7 +88,7 @@ export type {
   Undelivered,
   UnknownDelivery,
   UnsentEvents,
-} from './cluster/bus/event-bus.js';
+} from './cluster/bus/event-bus.ts';
 export type {
   BusApi,
   BusEvent,
@@ -112,22 +112,22 @@ export type {
   SubscribeOptions,
   SubscriptionStats,
   SubscriptionTiming,
-} from './cluster/bus/api.js';
-export { segmentToText, topicSegment } from './base/topic.js';
-export type { TopicOwner } from './cluster/access/topic-owners.js';
-export { createLocalBus, type LocalBusOptions } from './cluster/bus/create-local-bus.js';
-export type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from './cluster/bus/explain.js';
-export type { AccessRequest, BusHooks, Draft } from './cluster/bus/hooks.js';
-export type { BusLinkInfo } from './cluster/bus/link-info.js';
-export type { BusObservable } from './cluster/bus/observe.js';
-export type { NodeBusOptions } from './cluster/bus/options.js';
-export type { EventSource, PublishFromOptions, PublishFromReport } from './cluster/bus/publish-from.js';
-export { decodeWith } from './cluster/bus/schema.js';
+} from './cluster/bus/api.ts';
+export { segmentToText, topicSegment } from './base/topic.ts';
+export type { TopicOwner } from './cluster/access/topic-owners.ts';
+export { createLocalBus, type LocalBusOptions } from './cluster/bus/create-local-bus.ts';
+export type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from './cluster/bus/explain.ts';
+export type { AccessRequest, BusHooks, Draft } from './cluster/bus/hooks.ts';
+export type { BusLinkInfo } from './cluster/bus/link-info.ts';
+export type { BusObservable } from './cluster/bus/observe.ts';
+export type { NodeBusOptions } from './cluster/bus/options.ts';
+export type { EventSource, PublishFromOptions, PublishFromReport } from './cluster/bus/publish-from.ts';
+export { decodeWith } from './cluster/bus/schema.ts';
 
 // Errors
-export { ClusterError, type ErrorCode, mayHaveRun } from './base/errors.js';
-export { type DefinedError, defineError, type ErrorDefinition } from './cluster/rpc/define-error.js';
-export { notExecuted } from './cluster/rpc/not-executed.js';
+export { ClusterError, type ErrorCode, mayHaveRun } from './base/errors.ts';
+export { type DefinedError, defineError, type ErrorDefinition } from './cluster/rpc/define-error.ts';
+export { notExecuted } from './cluster/rpc/not-executed.ts';
 
 // Context and cancellation
 export type {
@@ -137,12 +137,12 @@ export type {
   HandlerKind,
   Middleware,
   RequestContext,
-} from './cluster/rpc/context-types.js';
-export type { CancelToken } from './base/cancel.js';
-export type { Unlisten } from './base/listeners.js';
+} from './cluster/rpc/context-types.ts';
+export type { CancelToken } from './base/cancel.ts';
+export type { Unlisten } from './base/listeners.ts';
 
 // Members and health
-export type { NodeId } from './base/ids.js';
+export type { NodeId } from './base/ids.ts';
 export type {
   ClusterWatch,
   Gossip,
@@ -152,19 +152,19 @@ export type {
   MembershipHealth,
   MemberStatus,
   PartitionState,
-} from './cluster/membership/api.js';
-export type { MembersEvent } from './cluster/membership/members-stream.js';
-export type { Lag } from './host/lag.js';
-export type { Concern, RaisedConcern, WeakPoint } from './host/node-health.js';
-export { type Readiness, readinessOf } from './host/readiness.js';
-export type { Startup, StartupPart } from './host/startup.js';
+} from './cluster/membership/api.ts';
+export type { MembersEvent } from './cluster/membership/members-stream.ts';
+export type { Lag } from './host/lag.ts';
+export type { Concern, RaisedConcern, WeakPoint } from './host/node-health.ts';
+export { type Readiness, readinessOf } from './host/readiness.ts';
+export type { Startup, StartupPart } from './host/startup.ts';
 
 // Logging and telemetry
-export type { GivenLogger as Logger, LogFields, LogLevel } from './base/logger.js';
-export type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './io/metrics/api.js';
-export { ProcessMetrics } from './io/metrics/process-metrics.js';
-export { JsonLogger, type JsonLoggerOptions } from './io/nodejs/json-logger.js';
-export type { TelemetryOptions } from './node/telemetry/telemetry-options.js';
+export type { GivenLogger as Logger, LogFields, LogLevel } from './base/logger.ts';
+export type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './io/metrics/api.ts';
+export { ProcessMetrics } from './io/metrics/process-metrics.ts';
+export { JsonLogger, type JsonLoggerOptions } from './io/nodejs/json-logger.ts';
+export type { TelemetryOptions } from './node/telemetry/telemetry-options.ts';
 
 // Guests, RSocket clients and processes
 export type {
@@ -172,17 +172,17 @@ export type {
   RsocketAccountAuthenticator,
   RsocketAuthenticator,
   RsocketClient,
-} from './cluster/link/link-options.js';
+} from './cluster/link/link-options.ts';
 export type {
   GuestCallOptions,
   GuestNode,
   GuestSendOptions,
   GuestSubscribeOptions,
   MemberView,
-} from './host/commands/guest-node.js';
-export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './node/connect-rsocket.js';
-export { connectGuest, type GuestOptions } from './node/guests/connect-guest.js';
-export { type ProcessesOptions, runProcesses } from './node/processes/run-processes.js';
+} from './host/commands/guest-node.ts';
+export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './node/connect-rsocket.ts';
+export { connectGuest, type GuestOptions } from './node/guests/connect-guest.ts';
+export { type ProcessesOptions, runProcesses } from './node/processes/run-processes.ts';
 
 // Streams
 export type {
@@ -208,10 +208,10 @@ export type {
   StreamSettings,
   StreamSource,
   UpstreamInfo,
-} from './state/streams/api.js';
+} from './state/streams/api.ts';
 
 // Objects
-export { defineObject } from './features/objects/define-object.js';
+export { defineObject } from './features/objects/define-object.ts';
 export type {
   CheckedObject,
   KeyedObject,
@@ -227,10 +227,10 @@ export type {
   ObjectSchemas,
   ObjectType,
   ObjectView,
-} from './features/objects/api.js';
+} from './features/objects/api.ts';
 
 // Jobs
-export { defineJob, type JobContract, type JobSchemas } from './features/jobs/define-job.js';
+export { defineJob, type JobContract, type JobSchemas } from './features/jobs/define-job.ts';
 export type {
   ActiveJobRun,
   DefinedJob,
@@ -248,9 +248,9 @@ export type {
   JobWaitOptions,
   NewJobRun,
   TypedJobStart,
-} from './features/jobs/api.js';
-export { RetryLaterError, UnrecoverableError } from './features/jobs/api/job-errors.js';
-export type { ErrorRecord } from './base/error-record.js';
+} from './features/jobs/api.ts';
+export { RetryLaterError, UnrecoverableError } from './features/jobs/api/job-errors.ts';
+export type { ErrorRecord } from './base/error-record.ts';
 
 // Registry and shared data
 export type {
@@ -265,7 +265,7 @@ export type {
   SharedSet,
   SharedTakeOptions,
   SharedWriteOptions,
-} from './features/shared/api.js';
+} from './features/shared/api.ts';
 export type {
   DirectoryEntry,
   DirectoryEvent,
@@ -282,10 +282,10 @@ export type {
   RegistryState,
   RegistryWatchOptions,
   RegistryWriteOptions,
-} from './state/registry/api.js';
-export { TokenFence } from './state/registry/client/token-fence.js';
-export type { RegistryOptions } from './state/registry/options.js';
-export { readRegistryConfig } from './state/registry/registry-config.js';
+} from './state/registry/api.ts';
+export { TokenFence } from './state/registry/client/token-fence.ts';
+export type { RegistryOptions } from './state/registry/options.ts';
+export { readRegistryConfig } from './state/registry/registry-config.ts';
 
 // Resources and configuration
 export type {
@@ -301,9 +301,9 @@ export type {
   Resources,
   ResourceSource,
   ResourceState,
-} from './state/resources/api.js';
-export type { ResourceOptions } from './node/options/resource-options.js';
-export type { ClusterConfig, ConfigSchema } from './state/resources/node-resources.js';
+} from './state/resources/api.ts';
+export type { ResourceOptions } from './node/options/resource-options.ts';
+export type { ClusterConfig, ConfigSchema } from './state/resources/node-resources.ts';
 
 // Devices
 export type {
@@ -331,16 +331,16 @@ export type {
   WantedState,
   WantedValues,
   WantOptions,
-} from './features/devices/api.js';
-export type { Admission, Authenticate, ConnectAttempt } from './features/devices/api/device.js';
-export type { GatewayOptions } from './features/devices/api/gateway-options.js';
+} from './features/devices/api.ts';
+export type { Admission, Authenticate, ConnectAttempt } from './features/devices/api/device.ts';
+export type { GatewayOptions } from './features/devices/api/gateway-options.ts';
 export {
   type CreateComponent,
   createGateway,
   type NodeGateway,
   type NodeGatewayOptions,
-} from './features/devices/api/gateway.js';
-export type { LoginPass } from './features/devices/api/login-pass.js';
+} from './features/devices/api/gateway.ts';
+export type { LoginPass } from './features/devices/api/login-pass.ts';
 export type {
   CommandModel,
   EventModel,
@@ -348,23 +348,23 @@ export type {
   ProductPolicy,
   ThingModel,
   ValueModel,
-} from './features/devices/api/product.js';
-export type { DeviceRotationOptions, RotatedSecret, RotationOptions } from './features/devices/api/rotations.js';
-export type { GatewayCounters, GatewayStats, RefusedMessage } from './features/devices/gateway/gateway-counters.js';
-export type { DeviceListenerOptions } from './features/devices/listeners/options.js';
-export type { DeviceListener } from './features/devices/listeners/running-listener.js';
-export { startListener } from './features/devices/listeners/start-listener.js';
-export type { ModbusRegister } from './features/devices/network/modbus/register-table.js';
-export { loadProducts } from './features/devices/products/load-products.js';
-export { loadDeviceProtocol, type ProtocolSource } from './features/devices/products/load-protocol.js';
+} from './features/devices/api/product.ts';
+export type { DeviceRotationOptions, RotatedSecret, RotationOptions } from './features/devices/api/rotations.ts';
+export type { GatewayCounters, GatewayStats, RefusedMessage } from './features/devices/gateway/gateway-counters.ts';
+export type { DeviceListenerOptions } from './features/devices/listeners/options.ts';
+export type { DeviceListener } from './features/devices/listeners/running-listener.ts';
+export { startListener } from './features/devices/listeners/start-listener.ts';
+export type { ModbusRegister } from './features/devices/network/modbus/register-table.ts';
+export { loadProducts } from './features/devices/products/load-products.ts';
+export { loadDeviceProtocol, type ProtocolSource } from './features/devices/products/load-protocol.ts';
 export type {
   DeviceSimulation,
   SimulatedDevice,
   SimulationStats,
-} from './features/devices/simulated/device-simulation.js';
-export type { DeviceBehavior, SimulatedEvent } from './features/devices/simulated/machine/device-plan.js';
-export type { SimulationOptions } from './features/devices/simulated/options.js';
-export { simulateDevices } from './features/devices/simulated/simulate-devices.js';
+} from './features/devices/simulated/device-simulation.ts';
+export type { DeviceBehavior, SimulatedEvent } from './features/devices/simulated/machine/device-plan.ts';
+export type { SimulationOptions } from './features/devices/simulated/options.ts';
+export { simulateDevices } from './features/devices/simulated/simulate-devices.ts';
 
 // Edges, files and rollouts
 export type {
@@ -374,7 +374,7 @@ export type {
   GetFileOptions,
   PutFileOptions,
   SignedFile,
-} from './features/files/api.js';
+} from './features/files/api.ts';
 export type {
   RolloutDevice,
   RolloutDevicePage,
@@ -383,11 +383,11 @@ export type {
   Rollouts,
   RolloutState,
   RolloutStatus,
-} from './features/rollouts/api.js';
-export type { EdgeOptions } from './features/edge/options.js';
+} from './features/rollouts/api.ts';
+export type { EdgeOptions } from './features/edge/options.ts';
 
 // MQTT
-export { createMqttBroker, type MqttBroker } from './features/broker/mqtt-broker.js';
+export { createMqttBroker, type MqttBroker } from './features/broker/mqtt-broker.ts';
 export type {
   BrokerAdmission,
   BrokerAuthenticate,
@@ -397,14 +397,14 @@ export type {
   BrokerGrant,
   BrokerLoginAnswer,
   BrokerRights,
-} from './features/broker/access.js';
-export type { DenyRule, DenyTarget } from './features/broker/access/deny-list.js';
-export type { DenyReport } from './features/broker/admin-rows.js';
-export type { BrokerCounters } from './features/broker/broker-counters.js';
-export type { MqttTls } from './features/broker/listener-options.js';
-export type { MqttLogin } from './features/broker/logins/login-options.js';
-export { createMqttGateway, type MqttGateway } from './features/broker/mqtt-gateway.js';
-export type { BrokerLimits, MqttBrokerOptions, MqttGatewayOptions, MqttListener } from './features/broker/options.js';
+} from './features/broker/access.ts';
+export type { DenyRule, DenyTarget } from './features/broker/access/deny-list.ts';
+export type { DenyReport } from './features/broker/admin-rows.ts';
+export type { BrokerCounters } from './features/broker/broker-counters.ts';
+export type { MqttTls } from './features/broker/listener-options.ts';
+export type { MqttLogin } from './features/broker/logins/login-options.ts';
+export { createMqttGateway, type MqttGateway } from './features/broker/mqtt-gateway.ts';
+export type { BrokerLimits, MqttBrokerOptions, MqttGatewayOptions, MqttListener } from './features/broker/options.ts';
 
 // History
 export type {
@@ -431,11 +431,11 @@ export type {
   HistoryTime,
   HistoryValue,
   HistoryWrittenPoint,
-} from './features/history/api.js';
-export type { HistoryOptions } from './features/history/options.js';
+} from './features/history/api.ts';
+export type { HistoryOptions } from './features/history/options.ts';
 
 // Rules and alarms
-export { type NodeRules, type RuleOptions, startRules } from './features/rules/node-rules.js';
+export { type NodeRules, type RuleOptions, startRules } from './features/rules/node-rules.ts';
 export type {
   Alarm,
   AlarmDelivery,
@@ -449,9 +449,9 @@ export type {
   MuteChange,
   MuteRequest,
   MuteTarget,
-} from './features/rules/api/rule-state.js';
-export { clusterAlarms } from './features/rules/cluster/cluster-alarms.js';
-export type { RuleRunnerOptions, RuleStats } from './features/rules/runner-options.js';
+} from './features/rules/api/rule-state.ts';
+export { clusterAlarms } from './features/rules/cluster/cluster-alarms.ts';
+export type { RuleRunnerOptions, RuleStats } from './features/rules/runner-options.ts';
 
 // Bridges
 export type {
@@ -466,24 +466,24 @@ export type {
   BridgeSendOptions,
   BridgeServerInfo,
   BridgeState,
-} from './features/bridges/api.js';
+} from './features/bridges/api.ts';
 
 // Console
-export { createConsole, type NodeConsole } from './console/create-console.js';
-export type { ConsoleAuthenticate } from './console/access/request-guard.js';
-export type { ConsoleOptions } from './console/console-options.js';
-export type { AuditEntry } from './host/audit-store.js';
-export type { ConsoleUser } from './node/logins/caller.js';
-export type { ConsoleAccount, ConsoleLogin } from './node/logins/logins.js';
+export { createConsole, type NodeConsole } from './console/create-console.ts';
+export type { ConsoleAuthenticate } from './console/access/request-guard.ts';
+export type { ConsoleOptions } from './console/console-options.ts';
+export type { AuditEntry } from './host/audit-store.ts';
+export type { ConsoleUser } from './node/logins/caller.ts';
+export type { ConsoleAccount, ConsoleLogin } from './node/logins/logins.ts';
 
 // For extenders: node parts, transports and codecs
-export type { Address } from './base/address.js';
-export type { CancelTimer, Clock, MonotonicMs, WallMs } from './base/clock.js';
-export type { Random } from './base/random.js';
-export type { Cipher, Secrets } from './base/secrets.js';
-export type { Link, Links } from './cluster/link/api.js';
-export type { Membership } from './cluster/membership/api.js';
-export type { Codec } from './io/codec/api.js';
+export type { Address } from './base/address.ts';
+export type { CancelTimer, Clock, MonotonicMs, WallMs } from './base/clock.ts';
+export type { Random } from './base/random.ts';
+export type { Cipher, Secrets } from './base/secrets.ts';
+export type { Link, Links } from './cluster/link/api.ts';
+export type { Membership } from './cluster/membership/api.ts';
+export type { Codec } from './io/codec/api.ts';
 export type {
   Connection,
   ConnectionHandlers,
@@ -491,10 +491,10 @@ export type {
   ConnectionServer,
   DialOptions,
   PeerCertificate,
-} from './io/transport/connections.js';
-export type { DatagramHandler, Datagrams, DatagramSocket } from './io/transport/datagrams.js';
-export type { NodeExtension } from './node/node-extension.js';
-export type { NodeParts } from './state/placement/feature.js';
+} from './io/transport/connections.ts';
+export type { DatagramHandler, Datagrams, DatagramSocket } from './io/transport/datagrams.ts';
+export type { NodeExtension } from './node/node-extension.ts';
+export type { NodeParts } from './state/placement/feature.ts';
 
 // For extenders: storage, registry backends and resource kinds
 export type {
@@ -503,8 +503,8 @@ export type {
   ResourceKind,
   ResourceStage,
   RunningResource,
-} from './host/resource-kind.js';
-export type { NodeStorage } from './io/storage/api.js';
+} from './host/resource-kind.ts';
+export type { NodeStorage } from './io/storage/api.ts';
 export type {
   BatchOrigin,
   Durability,
@@ -520,10 +520,10 @@ export type {
   Logs,
   NewBatch,
   RecordBatch,
-} from './io/storage/log.js';
-export { RecordCursor } from './io/storage/machine/record-cursor.js';
-export { RecordWriter } from './io/storage/machine/record-writer.js';
-export type { StateChange, StateStore, StateTable } from './io/storage/state-store.js';
+} from './io/storage/log.ts';
+export { RecordCursor } from './io/storage/machine/record-cursor.ts';
+export { RecordWriter } from './io/storage/machine/record-writer.ts';
+export type { StateChange, StateStore, StateTable } from './io/storage/state-store.ts';
 export type {
   ChangeFollower,
   CommitResult,
@@ -536,7 +536,7 @@ export type {
   RegistryListing,
   RegistryProvider,
   RegistryWrite,
-} from './state/registry/api/registry-backend.js';
+} from './state/registry/api/registry-backend.ts';
 
 // For extenders: device protocols
 export type {
@@ -545,7 +545,7 @@ export type {
   FrameCommand,
   FrameMessage,
   ProtocolDefinition,
-} from './features/devices/api/device-definition.js';
+} from './features/devices/api/device-definition.ts';
 export type {
   CloseReason,
   Decoded,
@@ -571,7 +571,7 @@ export type {
   NetworkComponent,
   RequestRoute,
   TransportMessage,
-} from './features/devices/api/device.js';
+} from './features/devices/api/device.ts';
 export type {
   SessionFeatures,
   SessionGrant,
@@ -579,8 +579,8 @@ export type {
   SessionRefusal,
   SessionRequest,
   SessionWill,
-} from './features/devices/api/session-owner.js';
-export { defineDeviceProtocol } from './features/devices/gateway/define-device-protocol.js';
+} from './features/devices/api/session-owner.ts';
+export { defineDeviceProtocol } from './features/devices/gateway/define-device-protocol.ts';
 
 // For extenders: rule steps and bridge connectors
 export type {
@@ -595,7 +595,7 @@ export type {
   RuleStep,
   RuleSteps,
   RuleValue,
-} from './features/rules/api.js';
+} from './features/rules/api.ts';
 export type {
   BridgeConnector,
   BridgeContext,
@@ -610,8 +610,8 @@ export type {
   ReceivedMessage,
   WaitingRetained,
   WantedRetained,
-} from './features/bridges/api/bridge.js';
-export { defineRuleStep } from './features/rules/define-rule-step.js';
+} from './features/bridges/api/bridge.ts';
+export { defineRuleStep } from './features/rules/define-rule-step.ts';
 
 // Deprecated names of earlier releases
 export {
@@ -622,4 +622,4 @@ export {
   type StockClient,
   type StockOptions,
   type StockServer,
-} from './node/legacy-names.js';
+} from './node/legacy-names.ts';

@@ -2,7 +2,7 @@
 import { Decimal128, ObjectId, UUID } from 'bson';
 import { Decimal } from 'decimal.js';
 import { types } from 'pg';
-import { registerClass } from '../src/io/codec/register-class.js';
+import { registerClass } from '../src/io/codec/register-class.ts';
 
 const hex = '65a1b2c3d4e5f60718293a4b';
 const { builtins, getTypeParser } = types;

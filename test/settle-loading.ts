@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate as realTurn } from 'node:timers/promises';
-import type { Simulator } from '../src/testing/simulator.js';
+import type { Simulator } from '../src/testing/simulator.ts';
 
 const patienceMs = 120_000;
 

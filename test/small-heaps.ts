@@ -1,5 +1,5 @@
-import type { ClusterNode, NodeOptions } from '../src/index.js';
-import { SimCluster } from '../src/testing/sim-cluster.js';
+import type { ClusterNode, NodeOptions } from '../src/index.ts';
+import { SimCluster } from '../src/testing/sim-cluster.ts';
 
 /** Starts simulated nodes that count as if their heaps had this size, and are otherwise empty. */
 export async function startSmallHeaps(

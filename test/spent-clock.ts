@@ -5,7 +5,7 @@ import {
   toMonotonicMs,
   toWallMs,
   type WallMs,
-} from '../src/base/clock.js';
+} from '../src/base/clock.ts';
 
 /** A clock whose time passes only by work. Like that of Node.js, it has two rounds at the end of each turn. Its timers never fire. */
 export class SpentClock implements Clock {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { surfaceOf, surfaceText } from '../scripts/api-surface.js';
+import { surfaceOf, surfaceText } from '../scripts/api-surface.ts';
 
 const snapshot = 'test/surface.txt';
 
@@ -31,8 +31,8 @@ describe('surface reader', () => {
   it('follows names through files to their declaration', () => {
     const lines = surface({
       'src/index.ts': `
-        export { createNode, type NodeOptions } from "./runtime/node.js";
-        export type { Bus as EventBus } from "./runtime/node.js";
+        export { createNode, type NodeOptions } from "./runtime/node.ts";
+        export type { Bus as EventBus } from "./runtime/node.ts";
         export { map } from "rxjs";
         const version = "1";
         export { version };
@@ -41,7 +41,7 @@ describe('surface reader', () => {
         export interface NodeOptions {}
         export function createNode(): void;
         export function createNode(options?: NodeOptions): void {}
-        export { Bus } from "../bus/bus.js";`,
+        export { Bus } from "../bus/bus.ts";`,
       'src/bus/bus.ts': `export class Bus {}\nexport const hidden = 1;`,
     });
     assert.deepEqual(lines, [
@@ -62,9 +62,9 @@ describe('surface reader', () => {
   });
 
   it('rejects exports that it cannot resolve', () => {
-    assert.throws(() => surface({ 'src/index.ts': `export * from "./a.js";` }), /one by one/);
-    assert.throws(() => surface({ 'src/index.ts': `export { a } from "./a.js";` }), /not exist/);
-    assert.throws(() => surface({ 'src/index.ts': `export { b } from "./a.js";`, 'src/a.ts': '' }), /b is not there/);
+    assert.throws(() => surface({ 'src/index.ts': `export * from "./a.ts";` }), /one by one/);
+    assert.throws(() => surface({ 'src/index.ts': `export { a } from "./a.ts";` }), /not exist/);
+    assert.throws(() => surface({ 'src/index.ts': `export { b } from "./a.ts";`, 'src/a.ts': '' }), /b is not there/);
   });
 });
 

@@ -1,5 +1,5 @@
-import type { Clock } from '../src/base/clock.js';
-import { endTurnWith } from '../src/base/time/slices.js';
+import type { Clock } from '../src/base/clock.ts';
+import { endTurnWith } from '../src/base/time/slices.ts';
 
 /** Counts work, and keeps the most that one turn of the event loop had. */
 export class TurnCounter {

@@ -1,11 +1,11 @@
 import { render, type VNode } from 'preact';
-import { address } from './data/addresses.js';
-import { logOut, post, refresh, useApi } from './data/api.js';
-import { Brand, Shell } from './shell.js';
-import { Notice } from './ui/basics.js';
-import { changePassword, PasswordFields } from './ui/change-password.js';
-import { onSubmit, useWork } from './ui/forms.js';
-import { restoreTheme } from './ui/theme.js';
+import { address } from './data/addresses.ts';
+import { logOut, post, refresh, useApi } from './data/api.ts';
+import { Brand, Shell } from './shell.tsx';
+import { Notice } from './ui/basics.tsx';
+import { changePassword, PasswordFields } from './ui/change-password.tsx';
+import { onSubmit, useWork } from './ui/forms.tsx';
+import { restoreTheme } from './ui/theme.ts';
 
 /**
  * The root of the web console, the single-page application with which people watch and manage a cluster. It polls the

@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
-import type { SessionInfo } from '../src/console/access/session-handlers.js';
-import { address } from './data/addresses.js';
-import { logOut, messageOf, useApi } from './data/api.js';
-import { useCluster, type ViewProps } from './data/cluster.js';
-import { useModuleProblems } from './data/module-problems.js';
-import { linkTo, viewName } from './data/routing.js';
-import { NextStep, Notice, Text } from './ui/basics.js';
-import { ChangePassword } from './ui/change-password.js';
-import { useWork } from './ui/forms.js';
-import { type View, views } from './view-list.js';
-import { switchTheme } from './ui/theme.js';
+import type { SessionInfo } from '../src/console/access/session-handlers.ts';
+import { address } from './data/addresses.ts';
+import { logOut, messageOf, useApi } from './data/api.ts';
+import { useCluster, type ViewProps } from './data/cluster.ts';
+import { useModuleProblems } from './data/module-problems.ts';
+import { linkTo, viewName } from './data/routing.ts';
+import { NextStep, Notice, Text } from './ui/basics.tsx';
+import { ChangePassword } from './ui/change-password.tsx';
+import { useWork } from './ui/forms.tsx';
+import { type View, views } from './view-list.ts';
+import { switchTheme } from './ui/theme.ts';
 
 /** The page layout: the navigation, the header and the selected view. */
 export function Shell({ session }: { session: SessionInfo }): VNode {

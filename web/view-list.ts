@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import { type AdminArea, adminAreas } from '../src/cluster/access/api.js';
-import type { ViewProps } from './data/cluster.js';
-import { lazy } from './ui/lazy.js';
-import { Overview } from './views/overview/overview.js';
+import { type AdminArea, adminAreas } from '../src/cluster/access/api.ts';
+import type { ViewProps } from './data/cluster.ts';
+import { lazy } from './ui/lazy.tsx';
+import { Overview } from './views/overview/overview.tsx';
 
 /** A view, which is one page of the web console, with its entry in the navigation. */
 export interface View {
@@ -60,7 +60,7 @@ export const views: readonly View[] = [
     command: 'device ls --label site=NAME',
     icon: 'M12 21c-4-4-7-7-7-11a7 7 0 0 1 14 0c0 4-3 7-7 11zM12 8a2 2 0 1 0 .01 0',
     needs: noDevices,
-    Content: lazy(async () => (await import('./views/sites/sites.js')).Sites),
+    Content: lazy(async () => (await import('./views/sites/sites.tsx')).Sites),
   },
   {
     group: 'Fleet',
@@ -71,7 +71,7 @@ export const views: readonly View[] = [
     command: 'device ls',
     icon: 'M6 6h12v12H6zM10 10h4v4h-4zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3',
     needs: noDevices,
-    Content: lazy(async () => (await import('./views/devices/devices.js')).Devices),
+    Content: lazy(async () => (await import('./views/devices/devices.tsx')).Devices),
   },
   {
     group: 'Fleet',
@@ -82,7 +82,7 @@ export const views: readonly View[] = [
     command: 'product ls',
     icon: 'M4 4h8l8 8-8 8-8-8zM8.5 8.5h.1',
     needs: noDevices,
-    Content: lazy(async () => (await import('./views/devices/products.js')).Products),
+    Content: lazy(async () => (await import('./views/devices/products.tsx')).Products),
   },
   {
     group: 'Fleet',
@@ -93,7 +93,7 @@ export const views: readonly View[] = [
     command: 'readings query',
     icon: 'M4 4v16h16M8 15l4-5 3 3 5-7',
     needs: noDevices,
-    Content: lazy(async () => (await import('./views/history/history.js')).History),
+    Content: lazy(async () => (await import('./views/history/history.tsx')).History),
   },
   {
     group: 'Fleet',
@@ -103,7 +103,7 @@ export const views: readonly View[] = [
     about: 'What needs attention now, what has alarmed before, and what is muted.',
     command: 'alarm ls',
     icon: 'M4 17h16l-2-3V9A6 6 0 0 0 6 9v5zM10 21h4',
-    Content: lazy(async () => (await import('./views/alarms/alarms.js')).Alarms),
+    Content: lazy(async () => (await import('./views/alarms/alarms.tsx')).Alarms),
   },
   {
     group: 'Fleet',
@@ -113,7 +113,7 @@ export const views: readonly View[] = [
     about: 'Updates of firmware, and the files that they bring.',
     command: 'rollout ls',
     icon: 'M12 15V4M7 9l5-5 5 5M4 15v5h16v-5',
-    Content: lazy(async () => (await import('./views/rollouts/rollouts.js')).Rollouts),
+    Content: lazy(async () => (await import('./views/rollouts/rollouts.tsx')).Rollouts),
   },
   {
     group: 'Fleet',
@@ -124,7 +124,7 @@ export const views: readonly View[] = [
     command: 'client ls',
     icon: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4',
     needs: ['mqtt', 'No node runs an MQTT broker. Start one with a port for MQTT.', withBroker],
-    Content: lazy(async () => (await import('./views/sessions.js')).Sessions),
+    Content: lazy(async () => (await import('./views/sessions.tsx')).Sessions),
   },
   {
     group: 'Automation',
@@ -135,7 +135,7 @@ export const views: readonly View[] = [
     command: 'rule ls',
     icon: 'M13 3L5 14h6l-1 7 9-11h-7z',
     needs: ['rules', 'No node runs rules. Start one with --rule FILE, or with --registry to edit rules here.'],
-    Content: lazy(async () => (await import('./views/rules/rules.js')).Rules),
+    Content: lazy(async () => (await import('./views/rules/rules.tsx')).Rules),
   },
   {
     group: 'Automation',
@@ -145,7 +145,7 @@ export const views: readonly View[] = [
     about: 'Connections to other systems, with their queues.',
     command: 'bridge ls',
     icon: 'M4 8h16l-4-4M20 16H4l4 4',
-    Content: lazy(async () => (await import('./views/bridges/bridges.js')).Bridges),
+    Content: lazy(async () => (await import('./views/bridges/bridges.tsx')).Bridges),
   },
   {
     group: 'Automation',
@@ -155,7 +155,7 @@ export const views: readonly View[] = [
     about: 'Recorded events, and how far each consumer is behind.',
     command: 'stream ls',
     icon: 'M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5',
-    Content: lazy(async () => (await import('./views/streams.js')).Streams),
+    Content: lazy(async () => (await import('./views/streams.tsx')).Streams),
   },
   {
     group: 'Automation',
@@ -167,7 +167,7 @@ export const views: readonly View[] = [
     command: 'job ls',
     icon: 'M12 3a9 9 0 1 0 .01 0M12 7v5l3 3',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/jobs.js')).Jobs),
+    Content: lazy(async () => (await import('./views/jobs.tsx')).Jobs),
   },
   {
     group: 'Cluster',
@@ -177,7 +177,7 @@ export const views: readonly View[] = [
     about: 'Who is there, and do all nodes agree?',
     command: 'members',
     icon: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.1M8 17h.1',
-    Content: lazy(async () => (await import('./views/nodes.js')).Nodes),
+    Content: lazy(async () => (await import('./views/nodes.tsx')).Nodes),
   },
   {
     group: 'Cluster',
@@ -187,7 +187,7 @@ export const views: readonly View[] = [
     about: 'The links between nodes, and where events wait.',
     command: 'top',
     icon: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM10 8l-4 8M14 8l4 8M9 19h6',
-    Content: lazy(async () => (await import('./views/topology.js')).Topology),
+    Content: lazy(async () => (await import('./views/topology.tsx')).Topology),
   },
   {
     group: 'Cluster',
@@ -197,7 +197,7 @@ export const views: readonly View[] = [
     about: 'What can be called, and on which nodes.',
     command: 'services',
     icon: 'M8 7l-5 5 5 5M16 7l5 5-5 5M13.5 5l-3 14',
-    Content: lazy(async () => (await import('./views/services.js')).Services),
+    Content: lazy(async () => (await import('./views/services.tsx')).Services),
   },
   {
     group: 'Cluster',
@@ -207,7 +207,7 @@ export const views: readonly View[] = [
     about: 'The busiest topics and subscriptions of each node.',
     command: 'top',
     icon: 'M4 9h16M4 15h16M10 4L8 20M16 4l-2 16',
-    Content: lazy(async () => (await import('./views/topics.js')).Topics),
+    Content: lazy(async () => (await import('./views/topics.tsx')).Topics),
   },
   {
     group: 'Cluster',
@@ -216,7 +216,7 @@ export const views: readonly View[] = [
     about: 'Events of all nodes, as they are published.',
     command: 'tap PATTERN',
     icon: 'M3 12h4l3-8 4 16 3-8h4',
-    Content: lazy(async () => (await import('./views/tap.js')).Tap),
+    Content: lazy(async () => (await import('./views/tap.tsx')).Tap),
   },
   {
     group: 'Cluster',
@@ -226,7 +226,7 @@ export const views: readonly View[] = [
     about: 'Who would receive an event on a topic, and why not?',
     command: 'explain TOPIC',
     icon: 'M12 3a9 9 0 1 0 .01 0M9.5 9.5a2.5 2.5 0 1 1 2.5 2.5v1.5M12 17h.1',
-    Content: lazy(async () => (await import('./views/explain.js')).Explain),
+    Content: lazy(async () => (await import('./views/explain.tsx')).Explain),
   },
   {
     group: 'Cluster',
@@ -236,7 +236,7 @@ export const views: readonly View[] = [
     about: 'Keyed objects and the nodes that own them.',
     command: 'objects ls',
     icon: 'M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10',
-    Content: lazy(async () => (await import('./views/objects.js')).Objects),
+    Content: lazy(async () => (await import('./views/objects.tsx')).Objects),
   },
   {
     group: 'Cluster',
@@ -247,7 +247,7 @@ export const views: readonly View[] = [
     command: 'registry ls',
     icon: 'M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/registry.js')).Registry),
+    Content: lazy(async () => (await import('./views/registry.tsx')).Registry),
   },
   {
     group: 'Administration',
@@ -258,7 +258,7 @@ export const views: readonly View[] = [
     command: 'get',
     icon: 'M5 3h9l5 5v13H5zM9 13h6M9 17h6M14 3v5h5',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/resources/resources.js')).Resources),
+    Content: lazy(async () => (await import('./views/resources/resources.tsx')).Resources),
   },
   {
     group: 'Administration',
@@ -269,7 +269,7 @@ export const views: readonly View[] = [
     command: 'get account',
     icon: 'M12 4a4 4 0 1 0 .01 0M4 21c0-8 16-8 16 0',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/access/accounts.js')).Accounts),
+    Content: lazy(async () => (await import('./views/access/accounts.tsx')).Accounts),
   },
   {
     group: 'Administration',
@@ -280,7 +280,7 @@ export const views: readonly View[] = [
     command: 'token ls',
     icon: 'M8 11a4.5 4.5 0 1 0 .01 0M11 12l9-9M16 7l3 3',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/access/tokens.js')).Tokens),
+    Content: lazy(async () => (await import('./views/access/tokens.tsx')).Tokens),
   },
   {
     group: 'Administration',
@@ -292,7 +292,7 @@ export const views: readonly View[] = [
     command: 'get tenant',
     icon: 'M4 21V4h10v17M14 10h6v11M2 21h20M8 8h2M8 12h2M8 16h2',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/access/tenants.js')).Tenants),
+    Content: lazy(async () => (await import('./views/access/tenants.tsx')).Tenants),
   },
   {
     group: 'Administration',
@@ -304,7 +304,7 @@ export const views: readonly View[] = [
     command: 'tenant usage',
     icon: 'M5 20v-7M12 20V4M19 20V9',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/access/usage.js')).Usage),
+    Content: lazy(async () => (await import('./views/access/usage.tsx')).Usage),
   },
   {
     group: 'Administration',
@@ -313,6 +313,6 @@ export const views: readonly View[] = [
     area: 'audit',
     about: 'Who has changed what in a console or on the command line.',
     icon: 'M12 3l8 3v6c0 5-4 8-8 9-4-1-8-4-8-9V6zM9 12l2 2 4-4',
-    Content: lazy(async () => (await import('./views/audit.js')).Audit),
+    Content: lazy(async () => (await import('./views/audit.tsx')).Audit),
   },
 ];

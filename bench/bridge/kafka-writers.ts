@@ -2,10 +2,10 @@
 import { setTimeout as rest } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Producer } from '@platformatic/kafka';
-import type * as Scalebus from '../../src/index.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { kafkaClientOptions } from '../harness/kafka-server.js';
-import { packageEntry } from '../harness/paths.js';
+import type * as Scalebus from '../../src/index.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { kafkaClientOptions } from '../harness/kafka-server.ts';
+import { packageEntry } from '../harness/paths.ts';
 
 interface Target {
   readonly port: number;

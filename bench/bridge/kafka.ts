@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadPeer } from '../../src/io/nodejs/optional-peers.js';
-import { Crew } from '../harness/agents.js';
-import { createKafkaTopic, fetchKafka, kafkaClientOptions, startKafka } from '../harness/kafka-server.js';
-import type { Run } from '../harness/run.js';
+import { loadPeer } from '../../src/io/nodejs/optional-peers.ts';
+import { Crew } from '../harness/agents.ts';
+import { createKafkaTopic, fetchKafka, kafkaClientOptions, startKafka } from '../harness/kafka-server.ts';
+import type { Run } from '../harness/run.ts';
 
 const name = 'device events to Kafka';
 const warmCount = 20_000;

@@ -1,7 +1,7 @@
 /** The publisher and the subscriber of the bench. Each message has its number in its first bytes. */
 import { connect, type Socket } from 'node:net';
-import { ClientMachine } from '../../src/io/mqtt/machine/client/client-machine.js';
-import { until } from '../harness/clock.js';
+import { ClientMachine } from '../../src/io/mqtt/machine/client/client-machine.ts';
+import { until } from '../harness/clock.ts';
 
 /** One MQTT 3.1.1 connection. */
 export class LoadClient {

@@ -3,14 +3,14 @@ import type { ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { errorText } from '../../src/base/errors.js';
-import { Crew } from '../harness/agents.js';
-import { until } from '../harness/clock.js';
-import type { Round } from '../harness/lines.js';
-import { startMosquitto } from '../harness/mosquitto.js';
-import { freePort } from '../harness/ports.js';
-import type { BenchOptions } from '../options.js';
-import { LoadClient } from './load-client.js';
+import { errorText } from '../../src/base/errors.ts';
+import { Crew } from '../harness/agents.ts';
+import { until } from '../harness/clock.ts';
+import type { Round } from '../harness/lines.ts';
+import { startMosquitto } from '../harness/mosquitto.ts';
+import { freePort } from '../harness/ports.ts';
+import type { BenchOptions } from '../options.ts';
+import { LoadClient } from './load-client.ts';
 
 /** `alone`: the client publishes to the target itself. */
 type Source = 'scalebus' | 'scalebus 5' | 'mosquitto' | 'alone';

@@ -1,8 +1,8 @@
 /** A node with a broker and a bridge, in a process of its own. */
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { packageEntry } from '../harness/paths.js';
+import type * as Scalebus from '../../src/index.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { packageEntry } from '../harness/paths.ts';
 
 /** The queue is synced, as by default. */
 export const roles: Roles = {

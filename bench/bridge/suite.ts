@@ -1,8 +1,8 @@
 /** Bridges to real servers. */
 import { spawnSync } from 'node:child_process';
-import type { Bench, Run } from '../harness/run.js';
-import { runKafka } from './kafka.js';
-import { measureFailover, measureRates, timeoutMs } from './mqtt.js';
+import type { Bench, Run } from '../harness/run.ts';
+import { runKafka } from './kafka.ts';
+import { measureFailover, measureRates, timeoutMs } from './mqtt.ts';
 
 /** The bench `bridge`. */
 export const bridgeBench: Bench = {

@@ -1,13 +1,13 @@
 /** The processes of the event benches: subscribers and publishers, with a window kept by the side channel. */
-import type { Actor, Roles } from '../harness/agent.js';
-import { sharedNowUs, until } from '../harness/clock.js';
-import { closedLoop, type LoopResult } from '../harness/closed-loop.js';
-import { CreditSink, CreditSource } from '../harness/credit.js';
-import { loadContender } from '../harness/load.js';
-import { drainMs, inFlightMax } from '../harness/open-loop.js';
-import { Samples, type Percentiles } from '../harness/samples.js';
-import type { Publisher, Setup } from '../contender.js';
-import { type BytesAs, type IotEvent, isSame, makePool, type Payload } from '../payload.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { sharedNowUs, until } from '../harness/clock.ts';
+import { closedLoop, type LoopResult } from '../harness/closed-loop.ts';
+import { CreditSink, CreditSource } from '../harness/credit.ts';
+import { loadContender } from '../harness/load.ts';
+import { drainMs, inFlightMax } from '../harness/open-loop.ts';
+import { Samples, type Percentiles } from '../harness/samples.ts';
+import type { Publisher, Setup } from '../contender.ts';
+import { type BytesAs, type IotEvent, isSame, makePool, type Payload } from '../payload.ts';
 
 /** Options of both roles. */
 export interface BusOptions {

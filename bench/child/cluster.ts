@@ -1,9 +1,9 @@
 /** One node of a cluster, for the benches scale, failure and startup. */
 import { openSync, writeSync } from 'node:fs';
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause, sharedNowUs, until } from '../harness/clock.js';
-import { loadContender } from '../harness/load.js';
-import type { ClusterNode, LossReport, Setup } from '../contender.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause, sharedNowUs, until } from '../harness/clock.ts';
+import { loadContender } from '../harness/load.ts';
+import type { ClusterNode, LossReport, Setup } from '../contender.ts';
 
 /** Options of the role. */
 export interface NodeOptions {

@@ -2,10 +2,10 @@
  * Starts a node like a user's program, and answers when it has joined. It does not load the harness, because that would
  * count as start time. Arguments: the adapter's module, its setup as JSON, the node's name, the members to wait for.
  */
-import type { Answer, Question } from '../harness/agent.js';
-import { until } from '../harness/clock.js';
-import { loadContender } from '../harness/load.js';
-import type { Setup } from '../contender.js';
+import type { Answer, Question } from '../harness/agent.ts';
+import { until } from '../harness/clock.ts';
+import { loadContender } from '../harness/load.ts';
+import type { Setup } from '../contender.ts';
 
 // This comes first. The parent may exit during the join, and the node's sockets would then keep this process alive.
 process.on('disconnect', () => process.exit(0));

@@ -1,7 +1,7 @@
 /** The process of the local benches: one bus with many subscriptions. */
-import type { Actor, Roles } from '../harness/agent.js';
-import { loadContender } from '../harness/load.js';
-import type { LocalBus } from '../contender.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { loadContender } from '../harness/load.ts';
+import type { LocalBus } from '../contender.ts';
 
 /** What to subscribe and publish. */
 export interface LocalOptions {

@@ -1,9 +1,9 @@
 /** The process of one micro case. */
 import { pathToFileURL } from 'node:url';
-import type { Actor, Roles } from '../harness/agent.js';
-import { compiledPath } from '../harness/paths.js';
-import { tidyNumber } from '../harness/stats.js';
-import type { MicroCase } from '../micro/case.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { compiledPath } from '../harness/paths.ts';
+import { tidyNumber } from '../harness/stats.ts';
+import type { MicroCase } from '../micro/case.ts';
 
 /** Which file to open. */
 export interface MicroOptions {

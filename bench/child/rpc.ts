@@ -1,11 +1,11 @@
 /** The two processes of the request-response benches. */
-import type { Actor, Roles } from '../harness/agent.js';
-import { closedLoop, type LoopResult } from '../harness/closed-loop.js';
-import { loadContender } from '../harness/load.js';
-import { openLoop, type OpenLoopResult } from '../harness/open-loop.js';
-import type { EchoClient, Setup } from '../contender.js';
-import { Samples } from '../harness/samples.js';
-import { isSame, makePool } from '../payload.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { closedLoop, type LoopResult } from '../harness/closed-loop.ts';
+import { loadContender } from '../harness/load.ts';
+import { openLoop, type OpenLoopResult } from '../harness/open-loop.ts';
+import type { EchoClient, Setup } from '../contender.ts';
+import { Samples } from '../harness/samples.ts';
+import { isSame, makePool } from '../payload.ts';
 
 /** Options of both roles. */
 export interface RpcOptions {

@@ -1,9 +1,9 @@
 /** The two processes of the stream benches. */
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause, until } from '../harness/clock.js';
-import { loadContender } from '../harness/load.js';
-import type { Setup, StreamClient } from '../contender.js';
-import { isSame, makePool } from '../payload.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause, until } from '../harness/clock.ts';
+import { loadContender } from '../harness/load.ts';
+import type { Setup, StreamClient } from '../contender.ts';
+import { isSame, makePool } from '../payload.ts';
 
 /** Options of both roles. */
 export interface StreamOptions {

@@ -4,9 +4,9 @@ import { existsSync, openSync, readSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
-import { createConsole, createNode } from '../../src/index.js';
-import type { ProgramGoal } from '../harness/program-lines.js';
-import { loadDevices } from '../../src/features/devices/api/directory.js';
+import { createConsole, createNode } from '../../src/index.ts';
+import type { ProgramGoal } from '../harness/program-lines.ts';
+import { loadDevices } from '../../src/features/devices/api/directory.ts';
 
 const isSmoke = process.argv.includes('--smoke');
 const [devices, topics, rounds] = isSmoke ? [2000, 200, 1] : [100_000, 10_000, 7];

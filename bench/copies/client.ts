@@ -2,8 +2,8 @@
  * The fourth process of the bench `copies`. A program in another language first reads the line `BYTES IN_FLIGHT` and answers `ready`.
  * Then it answers `write MILLISECONDS` and `read 0` with a `Work` as JSON. Record number `n` has the byte `n + i` at index `i`, and `n` in its first four bytes.
  */
-import type { Agent } from '../harness/agents.js';
-import type { LineProcess } from '../harness/line-process.js';
+import type { Agent } from '../harness/agents.ts';
+import type { LineProcess } from '../harness/line-process.ts';
 
 /** The size of each record. */
 export const recordBytes = 100;

@@ -1,16 +1,16 @@
 /** Three servers of each system that the bench `copies` compares. */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Entry } from '../contender.js';
-import type { Agent, Crew } from '../harness/agents.js';
-import { startJava } from '../harness/java.js';
-import { startKafka } from '../harness/kafka-server.js';
-import type { LineProcess } from '../harness/line-process.js';
-import { startNatsClient } from '../harness/nats.js';
-import { javaBuildOf } from '../harness/needs.js';
-import { freePort } from '../harness/ports.js';
-import { type StreamClient, toClient } from './client.js';
-import type { NodeSetup } from './nodes.js';
+import type { Entry } from '../contender.ts';
+import type { Agent, Crew } from '../harness/agents.ts';
+import { startJava } from '../harness/java.ts';
+import { startKafka } from '../harness/kafka-server.ts';
+import type { LineProcess } from '../harness/line-process.ts';
+import { startNatsClient } from '../harness/nats.ts';
+import { javaBuildOf } from '../harness/needs.ts';
+import { freePort } from '../harness/ports.ts';
+import { type StreamClient, toClient } from './client.ts';
+import type { NodeSetup } from './nodes.ts';
 
 /** `synced`: each replica syncs before it confirms. `written`: no replica syncs. */
 export type Sync = 'synced' | 'written';

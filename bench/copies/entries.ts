@@ -1,5 +1,5 @@
 /** Whom the bench `copies` compares with. */
-import type { Entry, ServerProgram } from '../contender.js';
+import type { Entry, ServerProgram } from '../contender.ts';
 
 /** Streams with three replicas, each driven by the client of its own makers. */
 export function listCopyEntries(natsServer: ServerProgram): Entry[] {

@@ -1,10 +1,10 @@
 /** The nodes of the bench `copies`, from the bundled package. */
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { until } from '../harness/clock.js';
-import { packageEntry } from '../harness/paths.js';
-import { inFlight, recordBytes, type Work } from './client.js';
+import type * as Scalebus from '../../src/index.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { until } from '../harness/clock.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { inFlight, recordBytes, type Work } from './client.ts';
 
 /** A node without a data folder holds no replica. */
 export interface NodeSetup {

@@ -2,14 +2,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Entry } from '../contender.js';
-import { Crew } from '../harness/agents.js';
-import type { Round } from '../harness/lines.js';
-import { readProcess } from '../harness/meter.js';
-import type { Bench, Case, Run } from '../harness/run.js';
-import type { BenchOptions } from '../options.js';
-import { inFlight, recordBytes, type StreamClient, type Work } from './client.js';
-import { type Place, startCluster, type Sync } from './clusters.js';
+import type { Entry } from '../contender.ts';
+import { Crew } from '../harness/agents.ts';
+import type { Round } from '../harness/lines.ts';
+import { readProcess } from '../harness/meter.ts';
+import type { Bench, Case, Run } from '../harness/run.ts';
+import type { BenchOptions } from '../options.ts';
+import { inFlight, recordBytes, type StreamClient, type Work } from './client.ts';
+import { type Place, startCluster, type Sync } from './clusters.ts';
 
 interface CopiesCase extends Case {
   readonly sync: Sync;

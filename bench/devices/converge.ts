@@ -1,10 +1,10 @@
-import { after } from '../../src/base/clock.js';
-import { readField } from '../../src/base/errors.js';
-import { bytesToText } from '../../src/base/text.js';
-import type { TransportMessage } from '../../src/features/devices/api/device.js';
-import { SimDevice, SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../src/io/metrics/api.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { after } from '../../src/base/clock.ts';
+import { readField } from '../../src/base/errors.ts';
+import { bytesToText } from '../../src/base/text.ts';
+import type { TransportMessage } from '../../src/features/devices/api/device.ts';
+import { SimDevice, SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../src/io/metrics/api.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** What it took to bring all devices of one label to a desired value. Times are simulated. */
 export interface Convergence {

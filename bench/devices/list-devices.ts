@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterNode, createNode } from '../../src/index.js';
-import { median } from '../harness/stats.js';
+import { type ClusterNode, createNode } from '../../src/index.ts';
+import { median } from '../harness/stats.ts';
 
 /** Lists and counts a few devices on three real nodes, and returns a row with the times. */
 export async function measureLists(count: number): Promise<Record<string, string | number>> {

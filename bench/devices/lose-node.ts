@@ -1,6 +1,6 @@
-import { after } from '../../src/base/clock.js';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { after } from '../../src/base/clock.ts';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** What a watcher on another node saw after one of three nodes was killed. Times are simulated. */
 export interface LostNodeResult {

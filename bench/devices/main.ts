@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { buildDir, compiledPath } from '../harness/paths.js';
-import { median } from '../harness/stats.js';
-import { readCollectorSpans, type Span, traceFlags } from './collector-times.js';
-import { measureLists } from './list-devices.js';
-import type { Callback, DevicesRun } from './one-run.js';
+import { buildDir, compiledPath } from '../harness/paths.ts';
+import { median } from '../harness/stats.ts';
+import { readCollectorSpans, type Span, traceFlags } from './collector-times.ts';
+import { measureLists } from './list-devices.ts';
+import type { Callback, DevicesRun } from './one-run.ts';
 
 const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 100_000);
 console.log(JSON.stringify(await measureLists(8)));

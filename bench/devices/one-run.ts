@@ -1,6 +1,6 @@
 /** One run of the bench `devices`, in a process of its own. It prints its result as JSON. */
-import { Routes } from '../../src/cluster/bus/cluster/routes.js';
-import { loseNode, type LostNodeResult } from './lose-node.js';
+import { Routes } from '../../src/cluster/bus/cluster/routes.ts';
+import { loseNode, type LostNodeResult } from './lose-node.ts';
 
 /** What one run has measured. */
 export interface DevicesRun extends LostNodeResult {

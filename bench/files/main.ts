@@ -8,9 +8,9 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { filesContract } from '../../src/features/files/wires.js';
-import { type ClusterNode, createNode } from '../../src/index.js';
-import { freePort } from '../harness/ports.js';
+import { filesContract } from '../../src/features/files/wires.ts';
+import { type ClusterNode, createNode } from '../../src/index.ts';
+import { freePort } from '../harness/ports.ts';
 
 /** What a node is told. */
 type Order = { readonly put: number } | 'get' | 'sign' | 'memory';

@@ -1,9 +1,9 @@
 /** A node of the bench `fleet`, from the bundled package. */
 import { randomBytes } from 'node:crypto';
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { packageEntry } from '../harness/paths.js';
+import type * as Scalebus from '../../src/index.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { packageEntry } from '../harness/paths.ts';
 
 /** The place of one node. */
 export interface FleetNodeSetup {

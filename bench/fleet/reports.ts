@@ -2,13 +2,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Agent, Crew } from '../harness/agents.js';
-import { pause } from '../harness/clock.js';
-import { readCpuUs, readFilesMax, readMemoryMiB } from '../plant/costs.js';
-import type { Load } from '../plant/fleet.js';
-import { type Nodes, startNodes } from '../plant/nodes.js';
-import type { Sent } from '../plant/reports.js';
-import type { Progress, RoamingSetup } from '../plant/roaming-fleet.js';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { pause } from '../harness/clock.ts';
+import { readCpuUs, readFilesMax, readMemoryMiB } from '../plant/costs.ts';
+import type { Load } from '../plant/fleet.ts';
+import { type Nodes, startNodes } from '../plant/nodes.ts';
+import type { Sent } from '../plant/reports.ts';
+import type { Progress, RoamingSetup } from '../plant/roaming-fleet.ts';
 
 const words = process.argv.slice(2).flatMap((word) => word.split('='));
 /** `--partitions N`, for the history and the stream. */

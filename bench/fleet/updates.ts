@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type DeviceSimulation, type RolloutStatus, simulateDevices } from '../../src/index.js';
-import { type Agent, Crew } from '../harness/agents.js';
-import { until } from '../harness/clock.js';
-import { freePorts } from '../harness/ports.js';
-import type { FleetNodeSetup } from './fleet-node.js';
+import { type DeviceSimulation, type RolloutStatus, simulateDevices } from '../../src/index.ts';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { until } from '../harness/clock.ts';
+import { freePorts } from '../harness/ports.ts';
+import type { FleetNodeSetup } from './fleet-node.ts';
 
 const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 10_000);
 const atOnce = Math.ceil(count / 20);

@@ -5,10 +5,10 @@ import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { connectAsync } from 'mqtt';
 import type * as Scalebus from 'scalebus';
-import { writeMetric } from '../../src/features/devices/protocols/sparkplug/birth.js';
-import type { Roles } from '../harness/agent.js';
-import { packageEntry } from '../harness/paths.js';
-import { median } from '../harness/stats.js';
+import { writeMetric } from '../../src/features/devices/protocols/sparkplug/birth.ts';
+import type { Roles } from '../harness/agent.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { median } from '../harness/stats.ts';
 
 const metricCount = 10_000;
 const birthCount = 20;

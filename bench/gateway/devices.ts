@@ -5,9 +5,9 @@ import { connect, createServer, type Socket } from 'node:net';
 import { generate as generateCoap } from 'coap-packet';
 import { generate as generateMqtt } from 'mqtt-packet';
 import { WebSocket } from 'ws';
-import type { Roles } from '../harness/agent.js';
-import { useOneCore } from './one-core.js';
-import { answerFrames, binaryReport, deviceCount, json, type Transport } from './wire.js';
+import type { Roles } from '../harness/agent.ts';
+import { useOneCore } from './one-core.ts';
+import { answerFrames, binaryReport, deviceCount, json, type Transport } from './wire.ts';
 
 /** Where the two sides meet. `batch` is the number of reports in one TCP write. */
 export interface Meeting {

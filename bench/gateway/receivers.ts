@@ -7,11 +7,11 @@ import { pathToFileURL } from 'node:url';
 import { generate, parse } from 'coap-packet';
 import type * as Scalebus from 'scalebus';
 import { WebSocketServer } from 'ws';
-import type { Actor, Roles } from '../harness/agent.js';
-import { packageEntry } from '../harness/paths.js';
-import type { Meeting } from './devices.js';
-import { useOneCore } from './one-core.js';
-import { acknowledgement, answerFrames, deviceCount, type Transport } from './wire.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { packageEntry } from '../harness/paths.ts';
+import type { Meeting } from './devices.ts';
+import { useOneCore } from './one-core.ts';
+import { acknowledgement, answerFrames, deviceCount, type Transport } from './wire.ts';
 
 /** Totals since the start of the process. */
 export interface Tally {

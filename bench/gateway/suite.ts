@@ -1,14 +1,14 @@
 /** Messages per CPU second of each device transport, beside a bare socket with the same framing. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Agent, Crew } from '../harness/agents.js';
-import { until } from '../harness/clock.js';
-import type { Round } from '../harness/lines.js';
-import { freePort } from '../harness/ports.js';
-import type { Bench, Run } from '../harness/run.js';
-import type { Meeting } from './devices.js';
-import type { Tally } from './receivers.js';
-import { deviceCount } from './wire.js';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { until } from '../harness/clock.ts';
+import type { Round } from '../harness/lines.ts';
+import { freePort } from '../harness/ports.ts';
+import type { Bench, Run } from '../harness/run.ts';
+import type { Meeting } from './devices.ts';
+import type { Tally } from './receivers.ts';
+import { deviceCount } from './wire.ts';
 
 const loads: readonly Omit<Meeting, 'port'>[] = [
   { transport: 'tcp', batch: 64 },

@@ -3,8 +3,8 @@
  * the actor's verbs when asked. It ends when the parent goes away, whatever the actor does.
  */
 import { pathToFileURL } from 'node:url';
-import { Meter, type Usage } from './meter.js';
-import { Profiler } from './profile.js';
+import { Meter, type Usage } from './meter.ts';
+import { Profiler } from './profile.ts';
 
 /** What a work module makes in a process of its own. */
 export interface Actor {

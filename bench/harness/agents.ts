@@ -1,9 +1,9 @@
 /** Processes of a run, as the parent sees them: started, asked with a deadline, and always ended. */
 import { type ChildProcess, fork } from 'node:child_process';
-import type { Answer } from './agent.js';
-import { compiledPath } from './paths.js';
-import type { Usage } from './meter.js';
-import { processNameVariable } from './profile.js';
+import type { Answer } from './agent.ts';
+import { compiledPath } from './paths.ts';
+import type { Usage } from './meter.ts';
+import { processNameVariable } from './profile.ts';
 
 /** What to start. */
 export interface AgentSpec {

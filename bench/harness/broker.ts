@@ -1,10 +1,10 @@
 /** The process that runs a broker. It stops the broker at the end of the run, even if the parent crashes. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
-import type { Actor, Roles } from './agent.js';
-import { until } from './clock.js';
-import { loadContender } from './load.js';
-import { readProcess } from './meter.js';
+import type { Actor, Roles } from './agent.ts';
+import { until } from './clock.ts';
+import { loadContender } from './load.ts';
+import { readProcess } from './meter.ts';
 
 /** What to run. */
 export interface BrokerOptions {

@@ -1,5 +1,5 @@
 /** Keeps a fixed number of calls in flight and measures each n-th delay. */
-import type { Percentiles, Samples } from './samples.js';
+import type { Percentiles, Samples } from './samples.ts';
 
 /** Starts one call. Exactly one of the two listeners is called, and never synchronously. */
 export type Call = (value: unknown, done: (answer: unknown) => void, failed: (cause: unknown) => void) => void;

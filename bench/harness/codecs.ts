@@ -1,6 +1,6 @@
 /** Codecs for systems that carry bytes only. */
 import { Packr } from 'msgpackr';
-import { iotEvent, type Payload } from '../payload.js';
+import { iotEvent, type Payload } from '../payload.ts';
 
 /** Values to bytes and back. */
 export interface BenchCodec {

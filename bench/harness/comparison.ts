@@ -1,10 +1,10 @@
 /** The section "Speed" in the README of the package: a chart of the systems between which a reader chooses, and the table. */
-import { ordinaryCase } from '../goals.js';
-import type { Line } from './lines.js';
-import { comparisons, listCompared, peerLabels, speedTable } from './speed-table.js';
-import { type BarGroup, plotSvg } from './svg.js';
-import { amount, toDigits } from './table.js';
-import { findFigure, findResult } from './verdicts.js';
+import { ordinaryCase } from '../goals.ts';
+import type { Line } from './lines.ts';
+import { comparisons, listCompared, peerLabels, speedTable } from './speed-table.ts';
+import { type BarGroup, plotSvg } from './svg.ts';
+import { amount, toDigits } from './table.ts';
+import { findFigure, findResult } from './verdicts.ts';
 
 interface Rates {
   readonly title: string;

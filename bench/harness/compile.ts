@@ -1,19 +1,29 @@
 /**
- * Compiles src and bench to plain JavaScript in bench/.build, which is what users run. The test loader is not used,
- * because it adds a call to each closure. Only changed files are compiled.
+ * Compiles src and bench to plain JavaScript in bench/.build, which is what users run. A process that loads TypeScript also
+ * loads the type stripper of Node.js, which would count in its memory and its start. Only changed files are compiled.
  */
-import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { build, type Plugin } from 'esbuild';
-import { bundleOnce } from '../../scripts/package/bundle-once.js';
-import { buildDir, compiledPath, packageEntry, rootDir } from './paths.js';
+import { bundleOnce } from '../../scripts/package/bundle-once.ts';
+import { buildDir, compiledPath, packageEntry, rootDir } from './paths.ts';
 
-/** In a clone the console builds its page with the test loader. The compiled console takes the page of the package. */
+/** In a clone the console builds its page when it is first requested. The compiled console takes the page of the package. */
 const pageOfPackage: Plugin = {
   name: 'page of the package',
   setup: (compiler) =>
     compiler.onLoad({ filter: /packed-page\.ts$/ }, () => ({
       contents: `export const readPackedPage = async () => (await import('../../package/chunks/page.cjs')).default();`,
+    })),
+};
+
+/** esbuild leaves the paths of imports alone if it does not bundle. */
+const compiledImports: Plugin = {
+  name: 'compiled imports',
+  setup: (compiler) =>
+    compiler.onLoad({ filter: /\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(/((?:from |import |import\()'\.[^']+)\.ts'/g, "$1.js'"),
+      loader: 'ts',
     })),
 };
 
@@ -43,7 +53,7 @@ export async function compile(): Promise<number> {
     platform: 'node',
     target: 'es2025',
     logLevel: 'warning',
-    plugins: [pageOfPackage],
+    plugins: [pageOfPackage, compiledImports],
   });
   return stale.length;
 }

@@ -1,7 +1,7 @@
 /** The processor time of other processes, to the nanosecond. A turn is too short for the ticks of `readProcess`. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { readField } from '../../src/base/errors.js';
-import { pause } from './clock.js';
+import { readField } from '../../src/base/errors.ts';
+import { pause } from './clock.ts';
 
 const lookMs = 20;
 /** Processes are quiet if they use less than this share of one core. */

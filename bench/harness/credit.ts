@@ -3,7 +3,7 @@
  * most systems have none. Every contender pays the same: one small write for each event-loop turn that received.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { doNotCount } from './meter.js';
+import { doNotCount } from './meter.ts';
 
 const recordBytes = 8;
 

@@ -2,9 +2,9 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { quickJava } from './java-flags.js';
-import { LineProcess } from './line-process.js';
-import { rootDir } from './paths.js';
+import { quickJava } from './java-flags.ts';
+import { LineProcess } from './line-process.ts';
+import { rootDir } from './paths.ts';
 
 /** A Java program, by paths from the root of the checkout. */
 export interface JavaSources {

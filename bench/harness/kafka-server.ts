@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Admin } from '@platformatic/kafka';
-import { loadPeer } from '../../src/io/nodejs/optional-peers.js';
-import { quickJava } from './java-flags.js';
-import { buildJava, type JavaBuild } from './java.js';
-import { freePort } from './ports.js';
-import { StoreServer } from './store-servers.js';
+import { loadPeer } from '../../src/io/nodejs/optional-peers.ts';
+import { quickJava } from './java-flags.ts';
+import { buildJava, type JavaBuild } from './java.ts';
+import { freePort } from './ports.ts';
+import { StoreServer } from './store-servers.ts';
 
 /** A small heap and the quick compiler, so that a server starts in seconds. */
 const smallJava: readonly string[] = ['-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
@@ -96,7 +96,6 @@ export async function startKafka(
 
 /** Runs calls with a client for administration. */
 export async function withKafkaAdmin<T>(port: number, use: (admin: Admin) => Promise<T>): Promise<T> {
-  // A plain import of the client fails under tsx, which runs the bench.
   const kafka = await loadPeer('kafka', 'the bench');
   const admin = new kafka.Admin(kafkaClientOptions(port));
   try {

@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { arch, cpus, platform } from 'node:os';
 import { join } from 'node:path';
-import { rootDir } from './paths.js';
-import { type Estimate, median, spread, tidyNumber } from './stats.js';
+import { rootDir } from './paths.ts';
+import { type Estimate, median, spread, tidyNumber } from './stats.ts';
 
 /** Where and with what a run was made. */
 export interface Machine {

@@ -2,8 +2,8 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { Contender } from '../contender.js';
-import { compiledPath, rootDir } from './paths.js';
+import type { Contender } from '../contender.ts';
+import { compiledPath, rootDir } from './paths.ts';
 
 /** The adapter of a source path such as `bench/limit/limit.ts`, from the compiled files. */
 export async function loadContender(module: string): Promise<Contender> {

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { until } from './clock.js';
+import { until } from './clock.ts';
 
 /** Starts it with more lines of configuration, and resolves when it listens. The caller kills it. */
 export async function startMosquitto(

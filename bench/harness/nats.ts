@@ -1,8 +1,8 @@
 /** The Go client of NATS, which is faster than its client for Node.js. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { LineProcess } from './line-process.js';
-import { buildDir, rootDir } from './paths.js';
+import { LineProcess } from './line-process.ts';
+import { buildDir, rootDir } from './paths.ts';
 
 const program = join(buildDir, 'nats-client');
 let obstacle: string | undefined;

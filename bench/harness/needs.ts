@@ -2,12 +2,12 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Entry, ServerProgram } from '../contender.js';
-import { hasProgram, programVersion } from './broker.js';
-import { buildJava, type JavaBuild } from './java.js';
-import { buildNatsClient } from './nats.js';
-import { rootDir } from './paths.js';
-import { findMissingStore } from './store-servers.js';
+import type { Entry, ServerProgram } from '../contender.ts';
+import { hasProgram, programVersion } from './broker.ts';
+import { buildJava, type JavaBuild } from './java.ts';
+import { buildNatsClient } from './nats.ts';
+import { rootDir } from './paths.ts';
+import { findMissingStore } from './store-servers.ts';
 
 /** Why an entry cannot run here, or empty. Installs the peers' packages the first time that one is asked for. */
 export function missing({ packages, broker, java, go, module, project, store }: Entry): string {

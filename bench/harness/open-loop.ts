@@ -2,7 +2,7 @@
  * Starts operations at a fixed rate, without waiting for answers. Each delay counts from the time when the operation
  * was due. So a pause counts for every operation that it delayed.
  */
-import type { Percentiles, Samples } from './samples.js';
+import type { Percentiles, Samples } from './samples.ts';
 
 /** How to run at a fixed rate. */
 export interface OpenLoopOptions {

@@ -4,11 +4,11 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { allFleets, highestCase, idleCase } from '../goals.js';
-import { budgetSpent, isLine, type Line, type Machine, wholeBench } from './lines.js';
-import { rootDir } from './paths.js';
-import { roundsMin } from './schedule.js';
-import { comparisons } from './speed-table.js';
+import { allFleets, highestCase, idleCase } from '../goals.ts';
+import { budgetSpent, isLine, type Line, type Machine, wholeBench } from './lines.ts';
+import { rootDir } from './paths.ts';
+import { roundsMin } from './schedule.ts';
+import { comparisons } from './speed-table.ts';
 
 /** Where the lines are, by their path from the folder `bench`. */
 export const pageFile = 'page.jsonl';

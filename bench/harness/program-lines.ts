@@ -1,8 +1,8 @@
 /** Result lines from a bench that is a program of its own. */
 import { spawnSync } from 'node:child_process';
-import { type Outcome, wholeBench } from './lines.js';
-import { compiledPath, rootDir } from './paths.js';
-import { Sheet } from './sheet.js';
+import { type Outcome, wholeBench } from './lines.ts';
+import { compiledPath, rootDir } from './paths.ts';
+import { Sheet } from './sheet.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 

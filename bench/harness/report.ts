@@ -1,16 +1,16 @@
 /** `npm run bench -- report`: the pages of figures and their plots, from the lines of bench/page.jsonl. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Entry } from '../contender.js';
-import { goals as mainGoals } from '../goals.js';
-import { splitTools } from '../profiling-tools.js';
-import { rootDir } from './paths.js';
-import { chartPath, comparisonChart, comparisonText, glanceText } from './comparison.js';
-import { withDigest } from './digest.js';
-import type { FigureLine, GoalLine, Line } from './lines.js';
-import { groupLines, pageFile, pageText } from './page.js';
-import { sizingPath, sizingText } from './sizing.js';
-import { type BarGroup, plotSvg } from './svg.js';
+import type { Entry } from '../contender.ts';
+import { goals as mainGoals } from '../goals.ts';
+import { splitTools } from '../profiling-tools.ts';
+import { rootDir } from './paths.ts';
+import { chartPath, comparisonChart, comparisonText, glanceText } from './comparison.ts';
+import { withDigest } from './digest.ts';
+import type { FigureLine, GoalLine, Line } from './lines.ts';
+import { groupLines, pageFile, pageText } from './page.ts';
+import { sizingPath, sizingText } from './sizing.ts';
+import { type BarGroup, plotSvg } from './svg.ts';
 import {
   absentTexts,
   amount,
@@ -21,8 +21,8 @@ import {
   goalHead,
   ratioHead,
   ratioRows,
-} from './table.js';
-import { judge, verdictRows } from './verdicts.js';
+} from './table.ts';
+import { judge, verdictRows } from './verdicts.ts';
 
 type Versions = Readonly<Record<string, string>>;
 

@@ -1,13 +1,13 @@
 /** Runs a bench: prepares the contenders, runs their rounds in turn, prints and stores the results. */
-import { errorText } from '../../src/base/errors.js';
-import { chooseEntries, familyOf, isProgram, itself, joinersOf } from '../contenders.js';
-import type { Entry, Kind, Setup } from '../contender.js';
-import { listNeeded } from '../goals.js';
-import { type BenchOptions, describeMethod, isKept } from '../options.js';
-import { type Payload, payloadText } from '../payload.js';
-import type { Agent, Crew } from './agents.js';
-import type { BrokerCost } from './broker.js';
-import { headlinesOf } from './comparison.js';
+import { errorText } from '../../src/base/errors.ts';
+import { chooseEntries, familyOf, isProgram, itself, joinersOf } from '../contenders.ts';
+import type { Entry, Kind, Setup } from '../contender.ts';
+import { listNeeded } from '../goals.ts';
+import { type BenchOptions, describeMethod, isKept } from '../options.ts';
+import { type Payload, payloadText } from '../payload.ts';
+import type { Agent, Crew } from './agents.ts';
+import type { BrokerCost } from './broker.ts';
+import { headlinesOf } from './comparison.ts';
 import {
   budgetSpent,
   describeMachine,
@@ -22,12 +22,12 @@ import {
   type Outcome,
   type Round,
   wholeBench,
-} from './lines.js';
-import type { Usage } from './meter.js';
-import { missing, serverOf } from './needs.js';
-import { freePort } from './ports.js';
-import { nextShare, turnsOf } from './schedule.js';
-import { amount, isOther, tableText } from './table.js';
+} from './lines.ts';
+import type { Usage } from './meter.ts';
+import { missing, serverOf } from './needs.ts';
+import { freePort } from './ports.ts';
+import { nextShare, turnsOf } from './schedule.ts';
+import { amount, isOther, tableText } from './table.ts';
 
 /** One case of a bench. */
 export interface Case {

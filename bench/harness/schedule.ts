@@ -1,5 +1,5 @@
 /** Decides how often each contender is measured in a case, within the time budget. */
-import type { Entry } from '../contender.js';
+import type { Entry } from '../contender.ts';
 
 /** What a schedule goes by. */
 export interface ScheduleOptions {

@@ -1,5 +1,5 @@
 /** The result lines of a bench that starts its systems itself. */
-import { describeMachine, figureLine, type Line, type Machine } from './lines.js';
+import { describeMachine, figureLine, type Line, type Machine } from './lines.ts';
 
 /** Collects lines, all with the commit and the machine at its creation. */
 export class Sheet {

@@ -1,8 +1,8 @@
 /** The table of docs/guide/sizing.md: measured fleets, and larger ones that are calculated from them. */
-import { type Fleet, sizedFleets } from '../goals.js';
-import type { FigureLine, Line } from './lines.js';
-import { toDigits } from './table.js';
-import { findFigure, findResult } from './verdicts.js';
+import { type Fleet, sizedFleets } from '../goals.ts';
+import type { FigureLine, Line } from './lines.ts';
+import { toDigits } from './table.ts';
+import { findFigure, findResult } from './verdicts.ts';
 
 /** The page with the table, from the root of the repository. */
 export const sizingPath = 'docs/guide/sizing.md';

@@ -1,9 +1,9 @@
 /** The table in the README of the package: scalebus beside the best peer with a comparable guarantee, whichever of them wins. */
-import { jobCases, ordinaryCase, shortLingerCase, shortLingerMs, stormCase } from '../goals.js';
-import { budgetSpent, type FigureLine, findRatio, type Line } from './lines.js';
-import { isBeyondNoise, isWithinSpread } from './stats.js';
-import { amount, bold, isOther, toDigits } from './table.js';
-import { findFigure, findResult, findSpread } from './verdicts.js';
+import { jobCases, ordinaryCase, shortLingerCase, shortLingerMs, stormCase } from '../goals.ts';
+import { budgetSpent, type FigureLine, findRatio, type Line } from './lines.ts';
+import { isBeyondNoise, isWithinSpread } from './stats.ts';
+import { amount, bold, isOther, toDigits } from './table.ts';
+import { findFigure, findResult, findSpread } from './verdicts.ts';
 
 /** One case of the results, which has one row for each of its figures. */
 export interface Comparison {

@@ -14,9 +14,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { RegistryOptions } from '../../src/state/registry/options.js';
-import { freePort } from './ports.js';
-import { sendSignal } from './signals.js';
+import type { RegistryOptions } from '../../src/state/registry/options.ts';
+import { freePort } from './ports.ts';
+import { sendSignal } from './signals.ts';
 
 /** The stores that can be started. */
 export type StoreType = 'zookeeper' | 'etcd' | 'mysql' | 'postgresql';

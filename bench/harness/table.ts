@@ -1,6 +1,6 @@
 /** Tables for people, from lines. */
-import { type FigureLine, findRatio, type GoalLine, type Line } from './lines.js';
-import { isBeyondNoise, isWithinSpread } from './stats.js';
+import { type FigureLine, findRatio, type GoalLine, type Line } from './lines.ts';
+import { isBeyondNoise, isWithinSpread } from './stats.ts';
 
 /** Aligns columns; the first two to the left, figures to the right. */
 export function alignRows(rows: readonly (readonly string[])[], left = 2): string {

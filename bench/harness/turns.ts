@@ -1,5 +1,5 @@
 /** Systems that run at the same time and work in short turns, so that each state of the machine meets all of them. */
-import { errorText } from '../../src/base/errors.js';
+import { errorText } from '../../src/base/errors.ts';
 
 /** A system whose processes run, and whose answers were checked. */
 export interface Started<Result> {

@@ -1,7 +1,7 @@
 /** Judges goals by result lines. */
-import { type FigureLine, findRatio, type Line, wholeBench } from './lines.js';
-import { isBeyondNoise, isWithinSpread } from './stats.js';
-import { amount } from './table.js';
+import { type FigureLine, findRatio, type Line, wholeBench } from './lines.ts';
+import { isBeyondNoise, isWithinSpread } from './stats.ts';
+import { amount } from './table.ts';
 
 /** One figure of a bench. Its name is the heading of its column. */
 export type Cell = readonly [caseName: string, peer: string, figure: string];

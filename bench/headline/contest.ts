@@ -1,12 +1,12 @@
 /** One headline case: its systems take turns, and their lines get the ratios within the rounds. */
-import { errorText } from '../../src/base/errors.js';
-import { CpuMeter } from '../harness/cpu-meter.js';
-import { describeMachine, figureLine, keepLines, type Line, type Ratio, type Round } from '../harness/lines.js';
-import { readProcess } from '../harness/meter.js';
-import { Run } from '../harness/run.js';
-import { compareRounds, tidyNumber } from '../harness/stats.js';
-import { type Start, type Started, takeTurns, type TurnPlan } from '../harness/turns.js';
-import { type BenchOptions, isKept } from '../options.js';
+import { errorText } from '../../src/base/errors.ts';
+import { CpuMeter } from '../harness/cpu-meter.ts';
+import { describeMachine, figureLine, keepLines, type Line, type Ratio, type Round } from '../harness/lines.ts';
+import { readProcess } from '../harness/meter.ts';
+import { Run } from '../harness/run.ts';
+import { compareRounds, tidyNumber } from '../harness/stats.ts';
+import { type Start, type Started, takeTurns, type TurnPlan } from '../harness/turns.ts';
+import { type BenchOptions, isKept } from '../options.ts';
 
 /** A system that runs. The processor time of its `pids` is divided by the `ops` of a turn. */
 export interface Metered extends Started<Round & { readonly ops: number }> {

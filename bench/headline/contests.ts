@@ -2,24 +2,24 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Entry } from '../contender.js';
-import { entries, isProgram } from '../contenders.js';
-import { inFlight, recordBytes } from '../copies/client.js';
-import { type Place, startCluster } from '../copies/clusters.js';
-import { warmSeconds as copiesWarmSeconds } from '../copies/suite.js';
-import { toPlantCase } from '../goals.js';
-import { Crew } from '../harness/agents.js';
-import { pause } from '../harness/clock.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import { CpuMeter } from '../harness/cpu-meter.js';
-import { missing, serverOf } from '../harness/needs.js';
-import type { Run } from '../harness/run.js';
-import { compareRounds } from '../harness/stats.js';
-import { cases as mqttCases, cleanCase, pageNames, storedCase } from '../mqtt/mqtt-bench.js';
-import { startSide, warmUp as warmUpMqtt } from '../mqtt/sides.js';
-import { checkWithNewAlarms, measureLoad } from '../plant/costs.js';
-import { climb, lowRate, peers, toNotHeld, warmSeconds, withHeadings } from '../plant/plant-bench.js';
-import { findMissing, startSystem, type SystemName } from '../plant/systems.js';
+import type { Entry } from '../contender.ts';
+import { entries, isProgram } from '../contenders.ts';
+import { inFlight, recordBytes } from '../copies/client.ts';
+import { type Place, startCluster } from '../copies/clusters.ts';
+import { warmSeconds as copiesWarmSeconds } from '../copies/suite.ts';
+import { toPlantCase } from '../goals.ts';
+import { Crew } from '../harness/agents.ts';
+import { pause } from '../harness/clock.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import { CpuMeter } from '../harness/cpu-meter.ts';
+import { missing, serverOf } from '../harness/needs.ts';
+import type { Run } from '../harness/run.ts';
+import { compareRounds } from '../harness/stats.ts';
+import { cases as mqttCases, cleanCase, pageNames, storedCase } from '../mqtt/mqtt-bench.ts';
+import { startSide, warmUp as warmUpMqtt } from '../mqtt/sides.ts';
+import { checkWithNewAlarms, measureLoad } from '../plant/costs.ts';
+import { climb, lowRate, peers, toNotHeld, warmSeconds, withHeadings } from '../plant/plant-bench.ts';
+import { findMissing, startSystem, type SystemName } from '../plant/systems.ts';
 import {
   addBusGoals,
   assembleBus,
@@ -28,10 +28,10 @@ import {
   fanOutCase,
   floodOnce,
   warmUpBus,
-} from '../suite/bus.js';
-import { startPrograms } from '../suite/rpc-programs.js';
-import { addRpcGoals, assembleRpc, roundOf, warmUp } from '../suite/rpc.js';
-import type { Contest, Entrant, Metered } from './contest.js';
+} from '../suite/bus.ts';
+import { startPrograms } from '../suite/rpc-programs.ts';
+import { addRpcGoals, assembleRpc, roundOf, warmUp } from '../suite/rpc.ts';
+import type { Contest, Entrant, Metered } from './contest.ts';
 
 type StartEntry = (run: Run, entry: Entry, defer: (end: () => unknown) => void) => Promise<Metered>;
 

@@ -1,13 +1,13 @@
 /** `npm run bench`: the headline figures. `npm run bench -- noise`: whether this machine shows a difference of 10 %. */
-import { measureStorms } from '../fleet/storm/suite.js';
-import { jobCases, ordinaryCase, shortLingerCase } from '../goals.js';
-import { isBeyondNoise, splitNoise } from '../harness/stats.js';
-import { amount } from '../harness/table.js';
-import { runJobsBench } from '../jobs/jobs-bench.js';
-import type { BenchOptions } from '../options.js';
-import { runPlantBench } from '../plant/plant-bench.js';
-import { type Contest, type Entrant, runContest } from './contest.js';
-import { calls, copies, events, fanOut, mqtt, plant } from './contests.js';
+import { measureStorms } from '../fleet/storm/suite.ts';
+import { jobCases, ordinaryCase, shortLingerCase } from '../goals.ts';
+import { isBeyondNoise, splitNoise } from '../harness/stats.ts';
+import { amount } from '../harness/table.ts';
+import { runJobsBench } from '../jobs/jobs-bench.ts';
+import type { BenchOptions } from '../options.ts';
+import { runPlantBench } from '../plant/plant-bench.ts';
+import { type Contest, type Entrant, runContest } from './contest.ts';
+import { calls, copies, events, fanOut, mqtt, plant } from './contests.ts';
 
 /** A part of `npm run bench`. It keeps its lines as soon as it is done. */
 interface Part {

@@ -1,17 +1,17 @@
 /** The history beside InfluxDB and PostgreSQL: disk, writing, a chart of one device, a report of many, and what a large query does to a node. */
-import { hasProgram } from '../harness/broker.js';
-import { keepLines, type Outcome } from '../harness/lines.js';
-import { Sheet } from '../harness/sheet.js';
-import { median } from '../harness/stats.js';
-import { findMissingStore } from '../harness/store-servers.js';
-import { tableText } from '../harness/table.js';
-import { type BenchOptions, isKept } from '../options.js';
-import type { Waits } from '../plant/fleet.js';
-import { startInfluxdb } from './influxdb.js';
-import { startPostgresql } from './postgresql.js';
-import { countReports, type DataSet, dayMs, days, listBatches, properties, reportsOfDevice, toId } from './readings.js';
-import { longMs, type OurSystem, startScalebus } from './scalebus.js';
-import { compareRows, type Question, type Row, type System } from './system.js';
+import { hasProgram } from '../harness/broker.ts';
+import { keepLines, type Outcome } from '../harness/lines.ts';
+import { Sheet } from '../harness/sheet.ts';
+import { median } from '../harness/stats.ts';
+import { findMissingStore } from '../harness/store-servers.ts';
+import { tableText } from '../harness/table.ts';
+import { type BenchOptions, isKept } from '../options.ts';
+import type { Waits } from '../plant/fleet.ts';
+import { startInfluxdb } from './influxdb.ts';
+import { startPostgresql } from './postgresql.ts';
+import { countReports, type DataSet, dayMs, days, listBatches, properties, reportsOfDevice, toId } from './readings.ts';
+import { longMs, type OurSystem, startScalebus } from './scalebus.ts';
+import { compareRows, type Question, type Row, type System } from './system.ts';
 
 interface Run {
   readonly options: BenchOptions;

@@ -5,10 +5,10 @@ import {
   createNode,
   type HistoryAggregate,
   type HistoryQuery,
-} from '../../src/index.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { type DataSet, listBatches, product, properties } from './readings.js';
-import type { Question, Row } from './system.js';
+} from '../../src/index.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { type DataSet, listBatches, product, properties } from './readings.ts';
+import type { Question, Row } from './system.ts';
 
 type Range = Omit<Question, 'ids'>;
 

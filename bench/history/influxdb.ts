@@ -2,12 +2,12 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../harness/clock.js';
-import { processCpuUs } from '../harness/meter.js';
-import { freePort } from '../harness/ports.js';
-import { StoreServer } from '../harness/store-servers.js';
-import { listBatches, properties, type Report } from './readings.js';
-import { isAtRest, type Question, type Row, sumFileBytes, type System } from './system.js';
+import { until } from '../harness/clock.ts';
+import { processCpuUs } from '../harness/meter.ts';
+import { freePort } from '../harness/ports.ts';
+import { StoreServer } from '../harness/store-servers.ts';
+import { listBatches, properties, type Report } from './readings.ts';
+import { isAtRest, type Question, type Row, sumFileBytes, type System } from './system.ts';
 
 interface Reply {
   readonly results: readonly {

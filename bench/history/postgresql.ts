@@ -1,10 +1,10 @@
 /** PostgreSQL with a row for each report, and an index by device and time. */
 import { Pool } from 'pg';
-import { until } from '../harness/clock.js';
-import { processCpuUs } from '../harness/meter.js';
-import { startStore } from '../harness/store-servers.js';
-import { listBatches, properties } from './readings.js';
-import type { Question, Row, System } from './system.js';
+import { until } from '../harness/clock.ts';
+import { processCpuUs } from '../harness/meter.ts';
+import { startStore } from '../harness/store-servers.ts';
+import { listBatches, properties } from './readings.ts';
+import type { Question, Row, System } from './system.ts';
 
 const insert = `INSERT INTO readings SELECT device, timestamptz 'epoch' + ms * interval '1 ms', a, b, c
   FROM unnest($1::text[], $2::bigint[], $3::float8[], $4::float8[], $5::float8[]) AS given(device, ms, a, b, c)`;

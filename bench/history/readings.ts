@@ -1,5 +1,5 @@
 /** The data of the bench. Each report follows from its device and its number, so all systems get the same without a file. */
-import { addHash, mixHash } from '../../src/base/hash.js';
+import { addHash, mixHash } from '../../src/base/hash.ts';
 
 export const dayMs = 86_400_000;
 export const days = 30;

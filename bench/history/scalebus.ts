@@ -2,11 +2,11 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Agent, Crew } from '../harness/agents.js';
-import { until } from '../harness/clock.js';
-import { processCpuUs } from '../harness/meter.js';
-import { freePort } from '../harness/ports.js';
-import { isAtRest, sumFileBytes, type System } from './system.js';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { until } from '../harness/clock.ts';
+import { processCpuUs } from '../harness/meter.ts';
+import { freePort } from '../harness/ports.ts';
+import { isAtRest, sumFileBytes, type System } from './system.ts';
 
 /** The node, and what the cases without a peer need of it. */
 export interface OurSystem extends System {

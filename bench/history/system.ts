@@ -1,8 +1,8 @@
 /** What the bench asks of each system. */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { pause } from '../harness/clock.js';
-import type { DataSet } from './readings.js';
+import { pause } from '../harness/clock.ts';
+import type { DataSet } from './readings.ts';
 
 /** The id of a device, a time, and numbers. */
 export type Row = readonly [id: string, timeMs: number, ...values: number[]];

@@ -4,9 +4,9 @@ import { fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { Roles } from '../harness/agent.js';
-import type { MailRun, Queue, ServerSetup } from './queue.js';
-import { type ClientSetup, startLoad } from './steady-load.js';
+import type { Roles } from '../harness/agent.ts';
+import type { MailRun, Queue, ServerSetup } from './queue.ts';
+import { type ClientSetup, startLoad } from './steady-load.ts';
 
 /** `next` gives the result of a run, if any, and takes the next run. The load never lets the queue run empty. */
 type Request =

@@ -1,5 +1,5 @@
 /** Whom the bench `jobs` compares with. */
-import type { Entry, ServerProgram } from '../contender.js';
+import type { Entry, ServerProgram } from '../contender.ts';
 
 /** BullMQ with a sync for each write, and with one a second, as its guide to production advises. */
 export function listJobEntries(redisServer: ServerProgram): Entry[] {

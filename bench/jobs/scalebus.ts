@@ -1,10 +1,10 @@
 /** A node with a data folder keeps the runs, and a node without one starts and works them. */
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import type { Roles } from '../harness/agent.js';
-import { packageEntry } from '../harness/paths.js';
-import type { Mail, Queue, ServerSetup } from './queue.js';
-import { type ClientSetup, startLoad } from './steady-load.js';
+import type * as Scalebus from '../../src/index.ts';
+import type { Roles } from '../harness/agent.ts';
+import { packageEntry } from '../harness/paths.ts';
+import type { Mail, Queue, ServerSetup } from './queue.ts';
+import { type ClientSetup, startLoad } from './steady-load.ts';
 
 const { createNode } = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
 

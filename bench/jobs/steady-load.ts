@@ -1,8 +1,8 @@
 /** Works off one run for each run that it starts, so the queue keeps its length. */
 import assert from 'node:assert/strict';
-import type { Actor } from '../harness/agent.js';
-import { until } from '../harness/clock.js';
-import type { MailRun, Queue } from './queue.js';
+import type { Actor } from '../harness/agent.ts';
+import { until } from '../harness/clock.ts';
+import type { MailRun, Queue } from './queue.ts';
 
 /** The shape of a load. */
 export interface Load {

@@ -1,5 +1,5 @@
 /** A process that starts, joins nothing and does nothing: what every Node process costs. */
-import type { Contender } from '../contender.js';
+import type { Contender } from '../contender.ts';
 
 const nothing = (): Promise<void> => Promise.resolve();
 

@@ -5,11 +5,11 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Packr, REUSE_BUFFER_MODE } from 'msgpackr';
-import type { BusSide, Contender, RpcSide, Setup, StreamSide } from '../contender.js';
-import { iotEvent } from '../payload.js';
-import { Awake } from './awake.js';
-import { log } from '../log/bare-file.js';
-import { besideBytes, dial, listen, type OnFrame, type Place, SlabWriter } from './slab.js';
+import type { BusSide, Contender, RpcSide, Setup, StreamSide } from '../contender.ts';
+import { iotEvent } from '../payload.ts';
+import { Awake } from './awake.ts';
+import { log } from '../log/bare-file.ts';
+import { besideBytes, dial, listen, type OnFrame, type Place, SlabWriter } from './slab.ts';
 
 const batchMax = 64;
 /** Items that a stream's consumer asks for at once, and asks again for at half. */

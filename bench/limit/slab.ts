@@ -5,8 +5,8 @@
  */
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import type { Server } from 'node:net';
-import { writeDirectly } from '../../src/io/transport/write-directly.js';
-import type { Awake } from './awake.js';
+import { writeDirectly } from '../../src/io/transport/write-directly.ts';
+import type { Awake } from './awake.ts';
 
 const slabBytes = 64 * 1024;
 const receiveBytes = 256 * 1024;

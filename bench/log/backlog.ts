@@ -3,12 +3,12 @@ import { closeSync, ftruncateSync, mkdtempSync, openSync, readdirSync, rmSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { PendingBatch } from '../../src/io/storage/machine/pending-batch.js';
-import { removedRecords } from '../../src/io/storage/machine/record-cursor.js';
-import { RecordWriter } from '../../src/io/storage/machine/record-writer.js';
-import { WriterSegment } from '../../src/io/storage/machine/writer-segment.js';
-import type { NewBatch } from '../../src/io/storage/log.js';
-import { bytesOf } from '../payload.js';
+import { PendingBatch } from '../../src/io/storage/machine/pending-batch.ts';
+import { removedRecords } from '../../src/io/storage/machine/record-cursor.ts';
+import { RecordWriter } from '../../src/io/storage/machine/record-writer.ts';
+import { WriterSegment } from '../../src/io/storage/machine/writer-segment.ts';
+import type { NewBatch } from '../../src/io/storage/log.ts';
+import { bytesOf } from '../payload.ts';
 
 const fileBytes = 64 * 2 ** 20;
 /** Records of 200 B that fill a file. */

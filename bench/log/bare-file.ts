@@ -4,7 +4,7 @@
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { LogSide } from '../contender.js';
+import type { LogSide } from '../contender.ts';
 
 /** One file. */
 export const log: LogSide = {

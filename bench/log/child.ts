@@ -2,13 +2,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LayoutDecoder } from '../../src/io/codec/layout-decoder.js';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import type { BenchLog } from '../contender.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { loadContender } from '../harness/load.js';
-import { Samples } from '../harness/samples.js';
-import { bytesOf, iotEvent, type Payload, poolSize } from '../payload.js';
+import { LayoutDecoder } from '../../src/io/codec/layout-decoder.ts';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
+import type { BenchLog } from '../contender.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { loadContender } from '../harness/load.ts';
+import { Samples } from '../harness/samples.ts';
+import { bytesOf, iotEvent, type Payload, poolSize } from '../payload.ts';
 
 /** What is appended, and how. */
 export interface LogOptions {

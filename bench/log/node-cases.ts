@@ -1,14 +1,14 @@
 /** Streams of whole nodes: reading, a consumer, an edge that sends its backlog, idle streams, and a large backlog that is opened. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Agent } from '../harness/agents.js';
-import { Crew } from '../harness/agents.js';
-import { until } from '../harness/clock.js';
-import type { Round } from '../harness/lines.js';
-import { freePort } from '../harness/ports.js';
-import type { Case, Run } from '../harness/run.js';
-import { makeDataFolder, writeBacklog } from './backlog.js';
-import { collected, type StreamNodeOptions, type StreamResult } from './streams.js';
+import type { Agent } from '../harness/agents.ts';
+import { Crew } from '../harness/agents.ts';
+import { until } from '../harness/clock.ts';
+import type { Round } from '../harness/lines.ts';
+import { freePort } from '../harness/ports.ts';
+import type { Case, Run } from '../harness/run.ts';
+import { makeDataFolder, writeBacklog } from './backlog.ts';
+import { collected, type StreamNodeOptions, type StreamResult } from './streams.ts';
 
 interface NodeCase extends Case {
   readonly once: (crew: Crew, isSmoke: boolean) => Promise<Round>;

@@ -1,7 +1,7 @@
 /** A log of scalebus, through the public surface. */
 import { pathToFileURL } from 'node:url';
-import type { LogSide } from '../contender.js';
-import { packageEntry } from '../harness/paths.js';
+import type { LogSide } from '../contender.ts';
+import { packageEntry } from '../harness/paths.ts';
 
 interface Batch {
   readonly kind: 'records' | 'gap';

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { Actor, Roles } from '../harness/agent.js';
-import { packageEntry } from '../harness/paths.js';
-import { iotEvent, poolSize } from '../payload.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { iotEvent, poolSize } from '../payload.ts';
 
 interface Event {
   readonly value: unknown;

@@ -1,10 +1,10 @@
 /** Appending to a log on the disk and reading it again. */
-import { Crew } from '../harness/agents.js';
-import type { Round } from '../harness/lines.js';
-import type { Bench, Case, Run } from '../harness/run.js';
-import type { Entry } from '../contender.js';
-import type { LogOptions, LogResult } from './child.js';
-import { runNodeCases } from './node-cases.js';
+import { Crew } from '../harness/agents.ts';
+import type { Round } from '../harness/lines.ts';
+import type { Bench, Case, Run } from '../harness/run.ts';
+import type { Entry } from '../contender.ts';
+import type { LogOptions, LogResult } from './child.ts';
+import { runNodeCases } from './node-cases.ts';
 
 interface LogCase extends Case {
   readonly isSynced: boolean;

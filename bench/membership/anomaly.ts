@@ -2,9 +2,9 @@
  * The two experiments of the Lifeguard paper (Dadgar, Phillips, Currey, section V): C of 128 agents are blocked in lock-step, once
  * for D ("threshold") or for D with pauses of I for two minutes ("interval").
  */
-import { shuffle, SeededRandom } from '../../src/base/random.js';
-import type { Configuration } from './configurations.js';
-import { Lab, type LabNode } from './lab.js';
+import { shuffle, SeededRandom } from '../../src/base/random.ts';
+import type { Configuration } from './configurations.ts';
+import { Lab, type LabNode } from './lab.ts';
 
 /** One point of a grid. `intervalMs` undefined: one block only. */
 export interface Point {

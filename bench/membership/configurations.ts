@@ -1,5 +1,5 @@
 /** The configurations of the papers and ours, as options of the state machine. */
-import type { SwimOptions } from '../../src/cluster/membership/machine/swim-options.js';
+import type { SwimOptions } from '../../src/cluster/membership/machine/swim-options.ts';
 
 /** One way to run the machine. */
 export interface Configuration {

@@ -1,9 +1,9 @@
 /** One of n nodes dies. Its host is either silent or refuses connections. */
-import { SeededRandom } from '../../src/base/random.js';
-import { lifeguard, ours, type Configuration } from './configurations.js';
-import { Lab, type LabNode } from './lab.js';
-import type { Extent } from './extent.js';
-import { quantile, type Teller } from './tell.js';
+import { SeededRandom } from '../../src/base/random.ts';
+import { lifeguard, ours, type Configuration } from './configurations.ts';
+import { Lab, type LabNode } from './lab.ts';
+import type { Extent } from './extent.ts';
+import { quantile, type Teller } from './tell.ts';
 
 type Death = 'silent' | 'refused';
 

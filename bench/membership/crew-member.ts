@@ -2,8 +2,8 @@
  * One whole node in its own process. It reports member events to its parent and follows its commands, such as blocking
  * the event loop.
  */
-import { call, createNode, defineService, lan, local, type NodeOptions, wan } from '../../src/index.js';
-import type { CrewOrder, CrewReport, CrewSpec } from './crew.js';
+import { call, createNode, defineService, lan, local, type NodeOptions, wan } from '../../src/index.ts';
+import type { CrewOrder, CrewReport, CrewSpec } from './crew.ts';
 
 const spec = JSON.parse(process.argv[2] ?? '{}') as CrewSpec;
 const profiles = { local, lan: () => lan(spec.seeds.length), wan: () => wan(spec.seeds.length) };

@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '../harness/ports.js';
+import { freePort } from '../harness/ports.ts';
 
 /** What a process of the crew is started with. */
 export interface CrewSpec {
@@ -138,9 +138,8 @@ export class Crew {
     // Only the first process waits that long: the wait of the others ends with an answer.
     const joinTimeoutMs = this.#members.size === 0 ? 1000 : 20_000;
     const about = { host: '127.0.0.1', profile: 'local', label: this.#label, joinTimeoutMs } as const;
-    const isSource = this.#script.endsWith('.ts');
     const child = fork(this.#script, [JSON.stringify({ name, port, seeds, ...about } satisfies CrewSpec)], {
-      execArgv: isSource ? ['--import', new URL('../../scripts/typescript.js', import.meta.url).href] : [],
+      execArgv: [],
     });
     this.#views.set(name, new Map());
     return new Promise((resolve, reject) => {

@@ -3,13 +3,13 @@
  * loop each block "immediately before sending", while suspicions still expire. Our state machine never waits for a
  * send, so this file replaces its outer loop with one that can block.
  */
-import type { MonotonicMs } from '../../src/base/clock.js';
-import { buildEngine, type SwimEngine, type SwimSetup } from '../../src/cluster/membership/machine/swim-engine.js';
-import type { SwimEffects } from '../../src/cluster/membership/machine/swim-effects.js';
-import type { SwimCounts } from '../../src/cluster/membership/machine/counts.js';
-import { pickSlots } from '../../src/cluster/membership/machine/probe-order.js';
-import { GossipRounds } from '../../src/cluster/membership/machine/rounds.js';
-import type { SwimView } from '../../src/cluster/membership/machine/view.js';
+import type { MonotonicMs } from '../../src/base/clock.ts';
+import { buildEngine, type SwimEngine, type SwimSetup } from '../../src/cluster/membership/machine/swim-engine.ts';
+import type { SwimEffects } from '../../src/cluster/membership/machine/swim-effects.ts';
+import type { SwimCounts } from '../../src/cluster/membership/machine/counts.ts';
+import { pickSlots } from '../../src/cluster/membership/machine/probe-order.ts';
+import { GossipRounds } from '../../src/cluster/membership/machine/rounds.ts';
+import type { SwimView } from '../../src/cluster/membership/machine/view.ts';
 
 /** What a lab needs of a machine. */
 export interface LabMachine {

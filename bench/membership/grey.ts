@@ -2,10 +2,10 @@
  * The two faults of the Rapid paper: 1 % of 1,000 nodes repeatedly receive nothing for 20 s, or lose 80 % of what they
  * send.
  */
-import { shuffle, SeededRandom } from '../../src/base/random.js';
-import { Lab, type LabNode } from './lab.js';
-import type { Extent } from './extent.js';
-import type { Teller } from './tell.js';
+import { shuffle, SeededRandom } from '../../src/base/random.ts';
+import { Lab, type LabNode } from './lab.ts';
+import type { Extent } from './extent.ts';
+import type { Teller } from './tell.ts';
 
 /** Both faults. */
 export function grey(tell: Teller, extent: Extent): void {

@@ -1,7 +1,7 @@
 /** Splits 100 nodes into halves for ten minutes or a day, and measures the time until they agree again. */
-import { Lab } from './lab.js';
-import type { Extent } from './extent.js';
-import { quantile, type Teller } from './tell.js';
+import { Lab } from './lab.ts';
+import type { Extent } from './extent.ts';
+import { quantile, type Teller } from './tell.ts';
 
 /** Splits of several lengths. */
 export function heal(tell: Teller, extent: Extent): void {

@@ -1,7 +1,7 @@
 /** The cost of an idle cluster: datagrams, bytes, processor time, and memory for each member. */
-import { Lab } from './lab.js';
-import type { Extent } from './extent.js';
-import type { Teller } from './tell.js';
+import { Lab } from './lab.ts';
+import type { Extent } from './extent.ts';
+import type { Teller } from './tell.ts';
 
 /** Sweeps sizes. */
 export function idle(tell: Teller, extent: Extent): void {

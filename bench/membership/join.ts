@@ -1,9 +1,9 @@
 /** Starts n nodes with three seeds within a second, and measures the time until all know each other. */
-import { SeededRandom } from '../../src/base/random.js';
-import { addressOf, Lab, type LabNode } from './lab.js';
-import type { Extent } from './extent.js';
-import { messageCostMs } from './message-cost.js';
-import { quantile, type Teller } from './tell.js';
+import { SeededRandom } from '../../src/base/random.ts';
+import { addressOf, Lab, type LabNode } from './lab.ts';
+import type { Extent } from './extent.ts';
+import { messageCostMs } from './message-cost.ts';
+import { quantile, type Teller } from './tell.ts';
 
 const targets: Readonly<Record<number, number>> = { 64: 2, 128: 3, 1000: 6, 2000: 10 };
 /** Measured medians of memberlist on loopback. The figure for 2,000 nodes is from the authors of Rapid. */

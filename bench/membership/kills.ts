@@ -2,9 +2,9 @@
  * Kills real processes with SIGKILL. The host then refuses connections, and two refusals are enough to remove the
  * member.
  */
-import { Crew } from './crew.js';
-import type { Extent } from './extent.js';
-import { quantile, type Teller } from './tell.js';
+import { Crew } from './crew.ts';
+import type { Extent } from './extent.ts';
+import { quantile, type Teller } from './tell.ts';
 
 /** Kills one after the other, and lets each come back before the next. */
 export async function kills(tell: Teller, extent: Extent): Promise<void> {

@@ -3,16 +3,16 @@
  * so 10,000 nodes are possible. Each message takes `costMs` of its receiver's time. A blocked node neither sends nor
  * receives, but its timers run, as in the paper.
  */
-import { toMonotonicMs } from '../../src/base/clock.js';
-import { drawUnit, type Random, SeededRandom } from '../../src/base/random.js';
-import { MemberCatalogue, type MemberGeneration } from '../../src/cluster/membership/machine/catalogue.js';
-import type { SwimEffects, SwimPhase } from '../../src/cluster/membership/machine/swim-effects.js';
-import { MemberTable } from '../../src/cluster/membership/machine/member-table.js';
-import { resolveSwimOptions, type SwimOptions } from '../../src/cluster/membership/machine/swim-options.js';
-import { SwimMachine } from '../../src/cluster/membership/machine/swim.js';
-import type { LinkEvidence, Member, MemberEvent } from '../../src/cluster/membership/api.js';
-import { GatedMachine, type LabMachine } from './gated-machine.js';
-import { Timeline } from './timeline.js';
+import { toMonotonicMs } from '../../src/base/clock.ts';
+import { drawUnit, type Random, SeededRandom } from '../../src/base/random.ts';
+import { MemberCatalogue, type MemberGeneration } from '../../src/cluster/membership/machine/catalogue.ts';
+import type { SwimEffects, SwimPhase } from '../../src/cluster/membership/machine/swim-effects.ts';
+import { MemberTable } from '../../src/cluster/membership/machine/member-table.ts';
+import { resolveSwimOptions, type SwimOptions } from '../../src/cluster/membership/machine/swim-options.ts';
+import { SwimMachine } from '../../src/cluster/membership/machine/swim.ts';
+import type { LinkEvidence, Member, MemberEvent } from '../../src/cluster/membership/api.ts';
+import { GatedMachine, type LabMachine } from './gated-machine.ts';
+import { Timeline } from './timeline.ts';
 
 /** How a lab is made. */
 export interface LabOptions {

@@ -1,8 +1,8 @@
 /** Every datagram is lost with the same probability. No node dies, so no node may be removed. */
-import { lifeguard, ours } from './configurations.js';
-import { Lab } from './lab.js';
-import type { Extent } from './extent.js';
-import type { Teller } from './tell.js';
+import { lifeguard, ours } from './configurations.ts';
+import { Lab } from './lab.ts';
+import type { Extent } from './extent.ts';
+import type { Teller } from './tell.ts';
 
 /** Sweeps loss. */
 export function loss(tell: Teller, extent: Extent): void {

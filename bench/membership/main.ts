@@ -1,22 +1,22 @@
 /** `npm run bench -- membership <name> [--json] [--full] [--seeds N] [--nodes N]`: the protocol's targets, simulated; `stalls`, `kills` and `upkeep` with processes. */
 import { Command } from 'commander';
-import { crash } from './crash.js';
-import type { Extent } from './extent.js';
-import { grey } from './grey.js';
-import { heal } from './heal.js';
-import { idle } from './idle.js';
-import { interval, threshold } from './paper.js';
-import { join } from './join.js';
-import { kills } from './kills.js';
-import { loss } from './loss.js';
-import { metadata } from './metadata.js';
-import { npmSwim } from './npm-swim.js';
-import { restart } from './restart.js';
-import { small } from './small.js';
-import { stall } from './stall.js';
-import { stalls } from './stalls.js';
-import { Teller } from './tell.js';
-import { upkeep } from './upkeep.js';
+import { crash } from './crash.ts';
+import type { Extent } from './extent.ts';
+import { grey } from './grey.ts';
+import { heal } from './heal.ts';
+import { idle } from './idle.ts';
+import { interval, threshold } from './paper.ts';
+import { join } from './join.ts';
+import { kills } from './kills.ts';
+import { loss } from './loss.ts';
+import { metadata } from './metadata.ts';
+import { npmSwim } from './npm-swim.ts';
+import { restart } from './restart.ts';
+import { small } from './small.ts';
+import { stall } from './stall.ts';
+import { stalls } from './stalls.ts';
+import { Teller } from './tell.ts';
+import { upkeep } from './upkeep.ts';
 
 const experiments: Readonly<Record<string, (tell: Teller, extent: Extent) => void | Promise<void>>> = {
   interval,

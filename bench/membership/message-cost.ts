@@ -1,5 +1,5 @@
 /** What a message costs its receiver: in every model of this bench, and measured. */
-import { Lab } from './lab.js';
+import { Lab } from './lab.ts';
 
 /**
  * The cost of receiving a message, in every configuration. With 7 to 11 us, the simulation gives the expected ratio of

@@ -1,8 +1,8 @@
 /** One of 1,000 nodes changes 64 KiB of metadata. Measures the time until all nodes have it. */
-import { Lab } from './lab.js';
-import type { Extent } from './extent.js';
-import { messageCostMs } from './message-cost.js';
-import { quantile, type Teller } from './tell.js';
+import { Lab } from './lab.ts';
+import type { Extent } from './extent.ts';
+import { messageCostMs } from './message-cost.ts';
+import { quantile, type Teller } from './tell.ts';
 
 /** Sweeps sizes of content. */
 export function metadata(tell: Teller, extent: Extent): void {

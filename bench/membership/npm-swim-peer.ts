@@ -3,7 +3,7 @@
  * its event loop on request.
  */
 import { createRequire } from 'node:module';
-import type { SwimPeerReport, SwimPeerSpec } from './npm-swim.js';
+import type { SwimPeerReport, SwimPeerSpec } from './npm-swim.ts';
 
 /** What is used of the package, which has no types. */
 interface NpmSwim {

@@ -3,8 +3,8 @@ import { type ChildProcess, fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { Extent } from './extent.js';
-import type { Teller } from './tell.js';
+import type { Extent } from './extent.ts';
+import type { Teller } from './tell.ts';
 
 /** What a process is started with. */
 export interface SwimPeerSpec {
@@ -113,7 +113,7 @@ class Peers {
     const isSource = import.meta.url.endsWith('.ts');
     const script = fileURLToPath(new URL(isSource ? 'npm-swim-peer.ts' : 'npm-swim-peer.js', import.meta.url));
     const child = fork(script, [JSON.stringify({ host, seeds, packages } satisfies SwimPeerSpec)], {
-      execArgv: isSource ? ['--import', 'tsx'] : [],
+      execArgv: [],
     });
     this.hosts.push(host);
     this.#children.set(host, child);

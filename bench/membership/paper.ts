@@ -1,9 +1,9 @@
 /** Tables IV to VII of the Lifeguard paper beside ours: false positives, latency and load under blocked agents. */
-import { type AnomalyResult, blockedCounts, durationsMs, intervalsMs, type Point, runPoint } from './anomaly.js';
-import { type Configuration, lifeguard, ours, paperConfigurations } from './configurations.js';
-import type { Extent } from './extent.js';
-import { measureMessageCostUs, messageCostMs } from './message-cost.js';
-import { quantile, type Teller } from './tell.js';
+import { type AnomalyResult, blockedCounts, durationsMs, intervalsMs, type Point, runPoint } from './anomaly.ts';
+import { type Configuration, lifeguard, ours, paperConfigurations } from './configurations.ts';
+import type { Extent } from './extent.ts';
+import { measureMessageCostUs, messageCostMs } from './message-cost.ts';
+import { quantile, type Teller } from './tell.ts';
 
 interface Total {
   runs: number;

@@ -1,8 +1,8 @@
 /** Kills each of 1,000 nodes in turn, and restarts it at the same address without memory. */
-import { addressOf, Lab, type LabNode } from './lab.js';
-import { begin } from './join.js';
-import type { Extent } from './extent.js';
-import { quantile, type Teller } from './tell.js';
+import { addressOf, Lab, type LabNode } from './lab.ts';
+import { begin } from './join.ts';
+import type { Extent } from './extent.ts';
+import { quantile, type Teller } from './tell.ts';
 
 /** A rolling restart. */
 export function restart(tell: Teller, extent: Extent): void {

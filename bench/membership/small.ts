@@ -2,9 +2,9 @@
  * Simulates the shortest suspicion in small clusters. Two or three nodes have too few observers, but must still survive
  * a stall of five seconds.
  */
-import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.js';
-import type { Extent } from './extent.js';
-import { quantile, type Teller } from './tell.js';
+import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.ts';
+import type { Extent } from './extent.ts';
+import { quantile, type Teller } from './tell.ts';
 
 /** One node is blocked for ever. In other runs it is blocked for five seconds. */
 export async function small(tell: Teller, extent: Extent): Promise<void> {

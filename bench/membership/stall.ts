@@ -1,8 +1,8 @@
 /** Simulates blocked event loops with the production drivers. No healthy node may be removed. */
-import { SeededRandom } from '../../src/base/random.js';
-import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.js';
-import { quantile, type Teller } from './tell.js';
-import type { Extent } from './extent.js';
+import { SeededRandom } from '../../src/base/random.ts';
+import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.ts';
+import { quantile, type Teller } from './tell.ts';
+import type { Extent } from './extent.ts';
 
 /** Stalls of one and of several nodes at once. */
 export async function stall(tell: Teller, extent: Extent): Promise<void> {

@@ -1,8 +1,8 @@
 /** Blocks the event loops of real nodes and stops their processes. No healthy node may be removed. */
-import { drawUnit, type Random, SeededRandom } from '../../src/base/random.js';
-import { Crew, type CrewReport, stallPlaces } from './crew.js';
-import type { Extent } from './extent.js';
-import { quantile, type Teller } from './tell.js';
+import { drawUnit, type Random, SeededRandom } from '../../src/base/random.ts';
+import { Crew, type CrewReport, stallPlaces } from './crew.ts';
+import type { Extent } from './extent.ts';
+import { quantile, type Teller } from './tell.ts';
 
 /** A thousand stalls in sixteen processes, then stops of five and of fifteen seconds. */
 export async function stalls(tell: Teller, extent: Extent): Promise<void> {

@@ -1,5 +1,5 @@
 /** Result lines of the membership bench, each as it comes: JSON, or columns for people. */
-import { describeMachine } from '../harness/lines.js';
+import { describeMachine } from '../harness/lines.ts';
 
 /** One figure, with its target where it has one. */
 export interface Figure {

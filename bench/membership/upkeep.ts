@@ -4,15 +4,15 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { toMonotonicMs } from '../../src/base/clock.js';
-import { SeededRandom } from '../../src/base/random.js';
-import type { SwimEffects } from '../../src/cluster/membership/machine/swim-effects.js';
-import { resolveSwimOptions } from '../../src/cluster/membership/machine/swim-options.js';
-import { PacketWriter } from '../../src/cluster/membership/machine/packet.js';
-import { SwimMachine } from '../../src/cluster/membership/machine/swim.js';
-import { Crew } from './crew.js';
-import type { Extent } from './extent.js';
-import { quantile, type Teller } from './tell.js';
+import { toMonotonicMs } from '../../src/base/clock.ts';
+import { SeededRandom } from '../../src/base/random.ts';
+import type { SwimEffects } from '../../src/cluster/membership/machine/swim-effects.ts';
+import { resolveSwimOptions } from '../../src/cluster/membership/machine/swim-options.ts';
+import { PacketWriter } from '../../src/cluster/membership/machine/packet.ts';
+import { SwimMachine } from '../../src/cluster/membership/machine/swim.ts';
+import { Crew } from './crew.ts';
+import type { Extent } from './extent.ts';
+import { quantile, type Teller } from './tell.ts';
 
 /** Whole nodes in processes with nothing to do, then one machine with a view of a thousand. */
 export async function upkeep(tell: Teller, extent: Extent): Promise<void> {

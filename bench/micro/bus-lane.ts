@@ -2,16 +2,16 @@
  * The cost of an event between buses without sockets: publish, route, lane, frame, and the reverse at the receiver.
  * With a codec that does nothing, this is the cost of the bus alone.
  */
-import { createClusterBus, type ClusterBus } from '../../src/cluster/bus/cluster/create-cluster-bus.js';
-import { SharedTables } from '../../src/cluster/table/shared-tables.js';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import type { LaneCodec } from '../../src/io/codec/api.js';
-import { MemoryLinks } from '../../src/testing/memory-links.js';
-import { Simulator } from '../../src/testing/simulator.js';
-import { iotEvent } from '../payload.js';
-import type { MicroCase } from './case.js';
+import { createClusterBus, type ClusterBus } from '../../src/cluster/bus/cluster/create-cluster-bus.ts';
+import { SharedTables } from '../../src/cluster/table/shared-tables.ts';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import type { LaneCodec } from '../../src/io/codec/api.ts';
+import { MemoryLinks } from '../../src/testing/memory-links.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
+import { iotEvent } from '../payload.ts';
+import type { MicroCase } from './case.ts';
 
 const topic = 'bench/events/0';
 const events = Array.from({ length: 1024 }, (_, index) => iotEvent(index));

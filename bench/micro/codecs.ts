@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { Packr } from 'msgpackr';
-import { jsonCodec } from '../../src/io/codec/json-codec.js';
-import { layerCodec } from '../../src/io/codec/layered-codec.js';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { ByteWriter } from '../../src/base/bytes.js';
-import type { LaneCodec, LaneDecoder, LaneEncoder } from '../../src/io/codec/api.js';
-import { iotEvent } from '../payload.js';
-import type { MicroCase } from './case.js';
+import { jsonCodec } from '../../src/io/codec/json-codec.ts';
+import { layerCodec } from '../../src/io/codec/layered-codec.ts';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
+import { ByteWriter } from '../../src/base/bytes.ts';
+import type { LaneCodec, LaneDecoder, LaneEncoder } from '../../src/io/codec/api.ts';
+import { iotEvent } from '../payload.ts';
+import type { MicroCase } from './case.ts';
 
 /** Events that a run cycles through. */
 const eventsMax = 1024;

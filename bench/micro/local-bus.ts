@@ -1,12 +1,12 @@
 /**
  * Publishes on the local bus: exact topics with 10, 100,000 and 1,000,000 subscriptions on a hot topic, wildcards, many
- * subscribers of one topic, nobody. Run with `npx tsx --expose-gc bench/micro/local-bus.ts`; one JSON line a case.
+ * subscribers of one topic, nobody. Run with `node --expose-gc bench/micro/local-bus.ts`; one JSON line a case.
  */
 import { performance } from 'node:perf_hooks';
-import { createLocalBus } from '../../src/cluster/bus/create-local-bus.js';
-import type { EventBus } from '../../src/cluster/bus/event-bus.js';
-import { toMonotonicMs, toWallMs, type Clock } from '../../src/base/clock.js';
-import { SeededRandom } from '../../src/base/random.js';
+import { createLocalBus } from '../../src/cluster/bus/create-local-bus.ts';
+import type { EventBus } from '../../src/cluster/bus/event-bus.ts';
+import { toMonotonicMs, toWallMs, type Clock } from '../../src/base/clock.ts';
+import { SeededRandom } from '../../src/base/random.ts';
 
 const clock: Clock = {
   now: () => toMonotonicMs(performance.now()),

@@ -1,22 +1,22 @@
 /**
  * The RSocket engine alone: the cost of a frame in memory, and request-responses over TCP loopback between two processes beside
- * the bare slab echo of bench/limit in the same run. `npx tsx bench/micro/rsocket.ts [seconds]`; one JSON line a case.
+ * the bare slab echo of bench/limit in the same run. `node bench/micro/rsocket.ts [seconds]`; one JSON line a case.
  */
 import { fork } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
-import { emptyBytes } from '../../src/base/bytes.js';
-import { toMonotonicMs } from '../../src/base/clock.js';
-import type { PayloadView } from '../../src/base/payload-view.js';
-import type { Link, Stream, StreamRequest, StreamSink } from '../../src/cluster/link/api.js';
-import { TcpConnections } from '../../src/io/transport/tcp-connections.js';
-import type { RsocketEffects } from '../../src/cluster/link/machine/rsocket-effects.js';
-import { RsocketEngine } from '../../src/cluster/link/machine/rsocket-engine.js';
-import { resolveEngineOptions } from '../../src/cluster/link/machine/rsocket-options.js';
-import { type ByteTarget, SlabPool } from '../../src/cluster/link/machine/send-buffer.js';
-import type { Setup } from '../../src/cluster/link/machine/setup.js';
-import type { RsocketStream } from '../../src/cluster/link/machine/stream.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
-import { dial, listen, SlabWriter } from '../limit/slab.js';
+import { emptyBytes } from '../../src/base/bytes.ts';
+import { toMonotonicMs } from '../../src/base/clock.ts';
+import type { PayloadView } from '../../src/base/payload-view.ts';
+import type { Link, Stream, StreamRequest, StreamSink } from '../../src/cluster/link/api.ts';
+import { TcpConnections } from '../../src/io/transport/tcp-connections.ts';
+import type { RsocketEffects } from '../../src/cluster/link/machine/rsocket-effects.ts';
+import { RsocketEngine } from '../../src/cluster/link/machine/rsocket-engine.ts';
+import { resolveEngineOptions } from '../../src/cluster/link/machine/rsocket-options.ts';
+import { type ByteTarget, SlabPool } from '../../src/cluster/link/machine/send-buffer.ts';
+import type { Setup } from '../../src/cluster/link/machine/setup.ts';
+import type { RsocketStream } from '../../src/cluster/link/machine/stream.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
+import { dial, listen, SlabWriter } from '../limit/slab.ts';
 
 const seconds = Number(process.argv[2] ?? 1);
 const clock = new NodeClock();

@@ -1,5 +1,5 @@
 /** One node with a broker. It sends its state when it listens, and after each message of its parent. */
-import { createMqttBroker, createNode } from '../../src/index.js';
+import { createMqttBroker, createNode } from '../../src/index.ts';
 
 /** What the parent learns. */
 export interface BrokerState {

@@ -6,9 +6,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { until } from '../harness/clock.js';
-import type { BrokerState } from './broker-process.js';
-import { SmallClient } from './small-client.js';
+import { until } from '../harness/clock.ts';
+import type { BrokerState } from './broker-process.ts';
+import { SmallClient } from './small-client.ts';
 
 const args = new Set(process.argv.slice(2));
 const scale = args.has('--smoke') ? 0.05 : 1;

@@ -6,12 +6,12 @@ import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import { writeDirectly } from '../../src/io/transport/write-directly.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause, until } from '../harness/clock.js';
-import { importPeer } from '../harness/load.js';
-import { packageEntry } from '../harness/paths.js';
+import type * as Scalebus from '../../src/index.ts';
+import { writeDirectly } from '../../src/io/transport/write-directly.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause, until } from '../harness/clock.ts';
+import { importPeer } from '../harness/load.ts';
+import { packageEntry } from '../harness/paths.ts';
 
 interface BrokerSetup {
   readonly port: number;

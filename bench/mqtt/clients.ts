@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { generate } from 'mqtt-packet';
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause } from '../harness/clock.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause } from '../harness/clock.ts';
 
 /** Publishers that each have a topic with subscribers. */
 export interface Traffic {

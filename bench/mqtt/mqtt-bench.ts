@@ -1,17 +1,17 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
-import { errorText, readField } from '../../src/base/errors.js';
-import { findObstacle, baselineRelease } from '../../test/compatibility/history.js';
-import { entries } from '../contenders.js';
-import { listNeeded } from '../goals.js';
-import type { Outcome } from '../harness/lines.js';
-import { missing } from '../harness/needs.js';
-import { Sheet } from '../harness/sheet.js';
-import { median, tidyNumber } from '../harness/stats.js';
-import { isOther } from '../harness/table.js';
-import { type BenchOptions, describeMethod } from '../options.js';
-import { released } from '../suite/released.js';
-import type { Traffic } from './clients.js';
-import { clusters, type Side, Sides, startSide, type Turns } from './sides.js';
+import { errorText, readField } from '../../src/base/errors.ts';
+import { findObstacle, baselineRelease } from '../../test/compatibility/history.ts';
+import { entries } from '../contenders.ts';
+import { listNeeded } from '../goals.ts';
+import type { Outcome } from '../harness/lines.ts';
+import { missing } from '../harness/needs.ts';
+import { Sheet } from '../harness/sheet.ts';
+import { median, tidyNumber } from '../harness/stats.ts';
+import { isOther } from '../harness/table.ts';
+import { type BenchOptions, describeMethod } from '../options.ts';
+import { released } from '../suite/released.ts';
+import type { Traffic } from './clients.ts';
+import { clusters, type Side, Sides, startSide, type Turns } from './sides.ts';
 
 /** The most that the first contender may cost, as a share of what the second one costs. */
 type Goal = readonly [string, string, number];

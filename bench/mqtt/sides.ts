@@ -1,14 +1,14 @@
 /** The processes of the contenders of the bench `mqtt`, and their turns. */
 import { join } from 'node:path';
-import { errorText } from '../../src/base/errors.js';
-import { baselineRelease } from '../../test/compatibility/history.js';
-import { buildRelease } from '../../test/compatibility/old-release.js';
-import { type Agent, Crew } from '../harness/agents.js';
-import { rootDir } from '../harness/paths.js';
-import { freePort } from '../harness/ports.js';
-import type { BenchOptions } from '../options.js';
-import { released } from '../suite/released.js';
-import type { Traffic } from './clients.js';
+import { errorText } from '../../src/base/errors.ts';
+import { baselineRelease } from '../../test/compatibility/history.ts';
+import { buildRelease } from '../../test/compatibility/old-release.ts';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { rootDir } from '../harness/paths.ts';
+import { freePort } from '../harness/ports.ts';
+import type { BenchOptions } from '../options.ts';
+import { released } from '../suite/released.ts';
+import type { Traffic } from './clients.ts';
 
 /** The processes of one contender. */
 export interface Side {

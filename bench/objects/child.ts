@@ -1,12 +1,12 @@
 /** A node of the objects bench. It owns objects and serves a plain service with the same work, or it calls them. */
 import assert from 'node:assert/strict';
 import { pathToFileURL } from 'node:url';
-import type { NodePlacement } from '../../src/state/placement/node-placement.js';
-import type * as Package from '../../src/index.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { closedLoop, type LoopResult } from '../harness/closed-loop.js';
-import { packageEntry } from '../harness/paths.js';
-import { Samples } from '../harness/samples.js';
+import type { NodePlacement } from '../../src/state/placement/node-placement.ts';
+import type * as Package from '../../src/index.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { closedLoop, type LoopResult } from '../harness/closed-loop.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { Samples } from '../harness/samples.ts';
 
 const { call, createNode, defineObject, defineService } = (await import(
   pathToFileURL(packageEntry).href

@@ -1,13 +1,13 @@
 /** Keyed objects on real processes: calls, confirmed changes, a move to a new node, and memory. */
-import type { TypeInfo } from '../../src/features/objects/object-info.js';
-import type { RoleInfo } from '../../src/state/placement/api.js';
-import { type Agent, Crew } from '../harness/agents.js';
-import { pause } from '../harness/clock.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import type { Round } from '../harness/lines.js';
-import type { Usage } from '../harness/meter.js';
-import type { Bench, Case, Run } from '../harness/run.js';
-import type { LoadOptions, ObjectNodeOptions } from './child.js';
+import type { TypeInfo } from '../../src/features/objects/object-info.ts';
+import type { RoleInfo } from '../../src/state/placement/api.ts';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { pause } from '../harness/clock.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import type { Round } from '../harness/lines.ts';
+import type { Usage } from '../harness/meter.ts';
+import type { Bench, Case, Run } from '../harness/run.ts';
+import type { LoadOptions, ObjectNodeOptions } from './child.ts';
 
 interface ObjectCase extends Case {
   readonly once: (nodes: Nodes, run: Run) => Promise<Round>;

@@ -14,10 +14,10 @@ import type {
   RpcSide,
   Setup,
   StreamSide,
-} from '../contender.js';
-import { until } from '../harness/clock.js';
-import { packageEntry } from '../harness/paths.js';
-import { log } from '../log/ours.js';
+} from '../contender.ts';
+import { until } from '../harness/clock.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { log } from '../log/ours.ts';
 
 interface Event {
   readonly value: unknown;

@@ -1,8 +1,8 @@
 /** A queue and a worker of BullMQ. Like scalebus, it keeps the ids and results of ended runs. */
-import type { Roles } from '../harness/agent.js';
-import { requirePeer } from '../harness/load.js';
-import type { Mail, Queue } from '../jobs/queue.js';
-import { type ClientSetup, startLoad } from '../jobs/steady-load.js';
+import type { Roles } from '../harness/agent.ts';
+import { requirePeer } from '../harness/load.ts';
+import type { Mail, Queue } from '../jobs/queue.ts';
+import { type ClientSetup, startLoad } from '../jobs/steady-load.ts';
 
 interface BullQueue {
   add(name: string, data: Mail, opts: object): Promise<unknown>;

@@ -1,7 +1,7 @@
 /** cote 1.2: its own JSON messages over TCP, discovery by broadcast kept on the loopback interface. */
-import type { BusSide, Contender, RpcSide, Setup } from '../contender.js';
-import { until } from '../harness/clock.js';
-import { requirePeer } from '../harness/load.js';
+import type { BusSide, Contender, RpcSide, Setup } from '../contender.ts';
+import { until } from '../harness/clock.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface Component {
   readonly sock: { readonly socks?: readonly unknown[]; readonly sock?: { readonly socks: readonly unknown[] } };

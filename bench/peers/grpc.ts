@@ -1,7 +1,7 @@
 /** gRPC through grpc-js: unary calls and a server stream on one channel, with a method that carries bytes. */
-import type { Contender, RpcSide, Setup, StreamSide } from '../contender.js';
-import { codecFor, sharedMsgpack } from '../harness/codecs.js';
-import { requirePeer } from '../harness/load.js';
+import type { Contender, RpcSide, Setup, StreamSide } from '../contender.ts';
+import { codecFor, sharedMsgpack } from '../harness/codecs.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface ServerStream {
   write(item: unknown): boolean;

@@ -1,8 +1,8 @@
 /** Buses inside one process, each as its documents show it. The variant says which. */
 import { EventEmitter } from 'node:events';
 import { Subject } from 'rxjs';
-import type { Contender, LocalBus } from '../contender.js';
-import { requirePeer } from '../harness/load.js';
+import type { Contender, LocalBus } from '../contender.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface EventEmitter2 {
   on(event: string, handler: (value: unknown) => void): void;

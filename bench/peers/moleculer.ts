@@ -3,8 +3,8 @@
  * benchmarks do: metrics, tracing, validation, caching, context tracking, the internal services.
  */
 import { Readable } from 'node:stream';
-import type { BusSide, ClusterSide, Contender, LocalSide, RpcSide, Setup, StreamSide } from '../contender.js';
-import { requirePeer } from '../harness/load.js';
+import type { BusSide, ClusterSide, Contender, LocalSide, RpcSide, Setup, StreamSide } from '../contender.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface Context {
   readonly params: unknown;

@@ -1,8 +1,8 @@
 /** MQTT at quality of service 0: mqtt.js, with mosquitto or aedes as the broker. */
 import { createServer, type Socket } from 'node:net';
-import type { BusSide, Contender } from '../contender.js';
-import { codecFor, jsonCodec } from '../harness/codecs.js';
-import { importPeer, requirePeer } from '../harness/load.js';
+import type { BusSide, Contender } from '../contender.ts';
+import { codecFor, jsonCodec } from '../harness/codecs.ts';
+import { importPeer, requirePeer } from '../harness/load.ts';
 
 interface Client {
   subscribeAsync(topics: string[], options: { qos: 0 }): Promise<unknown>;

@@ -2,9 +2,9 @@
  * NATS core: `@nats-io/transport-node` with callbacks, which its documents call the faster form, and without the trace that each request
  * keeps for its error, which they say greatly improves requests; against Debian's nats-server.
  */
-import type { BusSide, ClusterSide, Contender, RpcSide, Setup } from '../contender.js';
-import { Batcher, type BenchCodec, codecFor, jsonCodec, sharedMsgpack } from '../harness/codecs.js';
-import { requirePeer } from '../harness/load.js';
+import type { BusSide, ClusterSide, Contender, RpcSide, Setup } from '../contender.ts';
+import { Batcher, type BenchCodec, codecFor, jsonCodec, sharedMsgpack } from '../harness/codecs.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface Message {
   readonly data: Uint8Array;

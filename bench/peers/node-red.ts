@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Roles } from '../harness/agent.js';
-import { requirePeer } from '../harness/load.js';
-import { type Engine, type EngineOptions, type Sink, sumSamples, toActor, type Windows } from '../rules/work.js';
+import type { Roles } from '../harness/agent.ts';
+import { requirePeer } from '../harness/load.ts';
+import { type Engine, type EngineOptions, type Sink, sumSamples, toActor, type Windows } from '../rules/work.ts';
 
 interface Message {
   readonly topic: string;

@@ -1,7 +1,7 @@
 /** Redis publish/subscribe through ioredis; automatic pipelining gathers the commands of a turn into one write. */
-import type { BusSide, Contender } from '../contender.js';
-import { codecFor, jsonCodec } from '../harness/codecs.js';
-import { requirePeer } from '../harness/load.js';
+import type { BusSide, Contender } from '../contender.ts';
+import { codecFor, jsonCodec } from '../harness/codecs.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface Redis {
   subscribe(...channels: string[]): Promise<unknown>;

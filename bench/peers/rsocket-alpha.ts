@@ -1,7 +1,7 @@
 /** rsocket-js 1.0.0-alpha.3, as published. */
-import type { BusSide, Contender, RpcSide, StreamSide } from '../contender.js';
-import { codecFor, sharedMsgpack } from '../harness/codecs.js';
-import { requirePeer } from '../harness/load.js';
+import type { BusSide, Contender, RpcSide, StreamSide } from '../contender.ts';
+import { codecFor, sharedMsgpack } from '../harness/codecs.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface Payload {
   readonly data: Buffer | null;

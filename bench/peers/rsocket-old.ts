@@ -1,8 +1,8 @@
 /** rsocket-js 0.0.27, what `npm install rsocket-core` gives. The buffer encoders go to both transports, or binary breaks. */
 import { createServer, type Server, type Socket as NetSocket } from 'node:net';
-import type { BusSide, Contender, RpcSide, StreamSide } from '../contender.js';
-import { codecFor, sharedMsgpack } from '../harness/codecs.js';
-import { requirePeer } from '../harness/load.js';
+import type { BusSide, Contender, RpcSide, StreamSide } from '../contender.ts';
+import { codecFor, sharedMsgpack } from '../harness/codecs.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface Payload {
   readonly data: Buffer;

@@ -1,7 +1,7 @@
 /** ZeroMQ 6: publish/subscribe for events, dealer and router for calls; no water marks, so that nothing is dropped. */
-import type { BusSide, Contender, RpcSide, Setup } from '../contender.js';
-import { Batcher, codecFor, sharedMsgpack } from '../harness/codecs.js';
-import { requirePeer } from '../harness/load.js';
+import type { BusSide, Contender, RpcSide, Setup } from '../contender.ts';
+import { Batcher, codecFor, sharedMsgpack } from '../harness/codecs.ts';
+import { requirePeer } from '../harness/load.ts';
 
 interface Sender {
   send(frames: readonly (string | Uint8Array)[]): Promise<void>;

@@ -7,13 +7,13 @@ import { existsSync, fdatasync, openSync, readFileSync, writeSync } from 'node:f
 import { rename, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { writeDirectly } from '../../src/io/transport/write-directly.js';
-import { beatMs, lingerToBeatMs } from '../../src/state/sinks/beat.js';
-import { quietPeriodFactor } from '../../src/state/sinks/linger.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { until } from '../harness/clock.js';
-import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from './bare-log.js';
-import { checkKept, checkNumbers, type Sent, temperatureMax } from './reports.js';
+import { writeDirectly } from '../../src/io/transport/write-directly.ts';
+import { beatMs, lingerToBeatMs } from '../../src/state/sinks/beat.ts';
+import { quietPeriodFactor } from '../../src/state/sinks/linger.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { until } from '../harness/clock.ts';
+import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from './bare-log.ts';
+import { checkKept, checkNumbers, type Sent, temperatureMax } from './reports.ts';
 
 /** The place of one process. */
 export interface BareSetup {

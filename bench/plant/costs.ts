@@ -1,10 +1,10 @@
 /** What a system of the plant costs, from Linux's /proc. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { errorText } from '../../src/base/errors.js';
-import { pause, until } from '../harness/clock.js';
-import type { Load, Waits } from './fleet.js';
-import type { Sent } from './reports.js';
-import type { System } from './systems.js';
+import { errorText } from '../../src/base/errors.ts';
+import { pause, until } from '../harness/clock.ts';
+import type { Load, Waits } from './fleet.ts';
+import type { Sent } from './reports.ts';
+import type { System } from './systems.ts';
 
 /** All but the wait and the memory are for one report. */
 export interface Costs {

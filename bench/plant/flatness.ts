@@ -1,6 +1,6 @@
 /** Decides whether the figures of a soak are flat. */
-import type { Sheet } from '../harness/sheet.js';
-import { median } from '../harness/stats.js';
+import type { Sheet } from '../harness/sheet.ts';
+import { median } from '../harness/stats.ts';
 
 /** The figures of all nodes together. Live memory is what a full garbage collection leaves, and CPU time is for one report. */
 export const sampleFigures = ['live MiB', 'resident MiB', 'open files', 'CPU us'] as const;

@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { generate, type Packet } from 'mqtt-packet';
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause, until } from '../harness/clock.js';
-import { toPayload, toTopic } from './reports.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause, until } from '../harness/clock.ts';
+import { toPayload, toTopic } from './reports.ts';
 
 /** Evenly paced reports. */
 export interface Load {

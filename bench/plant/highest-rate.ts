@@ -1,6 +1,6 @@
 /** The search for the highest rate that a system of the plant holds for a minute. */
-import { OverloadError } from './costs.js';
-import type { Load } from './fleet.js';
+import { OverloadError } from './costs.ts';
+import type { Load } from './fleet.ts';
 
 /** A warm system, as the search sees it. */
 export interface Trials {

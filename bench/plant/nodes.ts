@@ -1,10 +1,10 @@
 /** Starts the nodes of the plant, and takes one of them away. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Agent, Crew } from '../harness/agents.js';
-import { pause, until } from '../harness/clock.js';
-import { freePorts } from '../harness/ports.js';
-import type { NodeSettings, NodeSetup } from './plant-node.js';
+import type { Agent, Crew } from '../harness/agents.ts';
+import { pause, until } from '../harness/clock.ts';
+import { freePorts } from '../harness/ports.ts';
+import type { NodeSettings, NodeSetup } from './plant-node.ts';
 
 /** Nodes that have the product, the rule and the stream of the plant. */
 export interface Nodes {

@@ -8,13 +8,13 @@ import {
   listNeeded,
   ordinaryCase,
   toPlantCase,
-} from '../goals.js';
-import { keepLines, type Outcome } from '../harness/lines.js';
-import { Sheet } from '../harness/sheet.js';
-import { median } from '../harness/stats.js';
-import { alignRows, tableText } from '../harness/table.js';
-import { judge, verdictRows } from '../harness/verdicts.js';
-import { type BenchOptions, describeMethod, isKept } from '../options.js';
+} from '../goals.ts';
+import { keepLines, type Outcome } from '../harness/lines.ts';
+import { Sheet } from '../harness/sheet.ts';
+import { median } from '../harness/stats.ts';
+import { alignRows, tableText } from '../harness/table.ts';
+import { judge, verdictRows } from '../harness/verdicts.ts';
+import { type BenchOptions, describeMethod, isKept } from '../options.ts';
 import {
   check,
   checkWithNewAlarms,
@@ -24,8 +24,8 @@ import {
   measureIdle,
   measureLoad,
   OverloadError,
-} from './costs.js';
-import { findHighestRate, rateMin } from './highest-rate.js';
+} from './costs.ts';
+import { findHighestRate, rateMin } from './highest-rate.ts';
 import {
   findMissing,
   isOurs,
@@ -35,7 +35,7 @@ import {
   type System,
   type SystemName,
   withSystem,
-} from './systems.js';
+} from './systems.ts';
 
 /** The value of each figure in each round. */
 type Figures = { readonly [Name in keyof typeof headings]?: readonly number[] };

@@ -1,11 +1,11 @@
 /** A node of the plant, from the bundled package. */
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import { sizeHeap } from '../../src/io/nodejs/size-heap.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { until } from '../harness/clock.js';
-import { packageEntry } from '../harness/paths.js';
-import { checkKept, checkNumbers, type Given, plant, productAndRule, type Sent } from './reports.js';
+import type * as Scalebus from '../../src/index.ts';
+import { sizeHeap } from '../../src/io/nodejs/size-heap.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { until } from '../harness/clock.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { checkKept, checkNumbers, type Given, plant, productAndRule, type Sent } from './reports.ts';
 
 /** What all nodes of a system have in common. */
 export interface NodeSettings {

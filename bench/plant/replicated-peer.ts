@@ -1,11 +1,11 @@
 /** The three servers of a broker that replicates. They are set up as for the reconnect storms, but without passwords for the devices. */
 import { join } from 'node:path';
-import { countLost, searchMs } from '../fleet/storm/run-storm.js';
-import { Server } from '../fleet/storm/server.js';
-import { configureSystem } from '../fleet/storm/systems.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import type { Sent } from './reports.js';
-import type { PeerInfo, ReplicatedPeer } from './systems.js';
+import { countLost, searchMs } from '../fleet/storm/run-storm.ts';
+import { Server } from '../fleet/storm/server.ts';
+import { configureSystem } from '../fleet/storm/systems.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import type { Sent } from './reports.ts';
+import type { PeerInfo, ReplicatedPeer } from './systems.ts';
 
 export const roles: Roles = {
   /** The CPU time of this process is not measured. */

@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type SecureContext } from 'node:tls';
 import { generate, type IConnackPacket, type Packet, parser } from 'mqtt-packet';
-import { toPayload, toTopic } from './reports.js';
+import { toPayload, toTopic } from './reports.ts';
 
 /** Why a connection has ended. A server has `refused` it before its CONNACK or with a negative answer, and has `dropped` it otherwise. */
 export type Ending = 'unreachable' | 'refused' | 'dropped' | 'connectTimeouts' | 'ackTimeouts';

@@ -1,9 +1,9 @@
 /** The devices of the soak and of the fleet. They change their node in turn, and send a report again until it is acknowledged. */
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause, until } from '../harness/clock.js';
-import type { Load } from './fleet.js';
-import type { Given } from './reports.js';
-import { type DeviceSetup, RoamingDevice } from './roaming-device.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause, until } from '../harness/clock.ts';
+import type { Load } from './fleet.ts';
+import type { Given } from './reports.ts';
+import { type DeviceSetup, RoamingDevice } from './roaming-device.ts';
 
 /** What the devices have done. */
 export interface Progress {

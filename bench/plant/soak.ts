@@ -1,12 +1,12 @@
 /** `npm run bench -- plant --soak`: three nodes for a long time, with devices that reconnect and one restart. */
-import { errorText } from '../../src/base/errors.js';
-import { soakCase } from '../goals.js';
-import { pause } from '../harness/clock.js';
-import { keepLines, type Outcome } from '../harness/lines.js';
-import { Sheet } from '../harness/sheet.js';
-import { alignRows, amount } from '../harness/table.js';
-import { type BenchOptions, isKept, soakMinutes } from '../options.js';
-import { checkWithNewAlarms, readCpuUs, readMemoryMiB, readOpenFiles, untilStored } from './costs.js';
+import { errorText } from '../../src/base/errors.ts';
+import { soakCase } from '../goals.ts';
+import { pause } from '../harness/clock.ts';
+import { keepLines, type Outcome } from '../harness/lines.ts';
+import { Sheet } from '../harness/sheet.ts';
+import { alignRows, amount } from '../harness/table.ts';
+import { type BenchOptions, isKept, soakMinutes } from '../options.ts';
+import { checkWithNewAlarms, readCpuUs, readMemoryMiB, readOpenFiles, untilStored } from './costs.ts';
 import {
   addTrends,
   judgeTrends,
@@ -15,9 +15,9 @@ import {
   sampleCount,
   sampleFigures,
   type Trend,
-} from './flatness.js';
-import type { Progress } from './roaming-fleet.js';
-import { type System, withSystem } from './systems.js';
+} from './flatness.ts';
+import type { Progress } from './roaming-fleet.ts';
+import { type System, withSystem } from './systems.ts';
 
 const peer = 'scalebus-three-nodes';
 const full = { devices: 3000, rate: 500, reconnectsPerSecond: 30 };

@@ -1,9 +1,9 @@
 /** The subscribers behind mosquitto. */
 import { connectAsync } from 'mqtt';
 import { Pool } from 'pg';
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause, until } from '../harness/clock.js';
-import { checkKept, type Sent, temperatureMax } from './reports.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause, until } from '../harness/clock.ts';
+import { checkKept, type Sent, temperatureMax } from './reports.ts';
 
 interface Reading {
   readonly device: string;

@@ -2,16 +2,16 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findObstacle } from '../../test/compatibility/history.js';
-import { buildRelease } from '../../test/compatibility/old-release.js';
-import { findMissingServer } from '../fleet/storm/systems.js';
-import { type Agent, Crew } from '../harness/agents.js';
-import { startMosquitto } from '../harness/mosquitto.js';
-import { freePort, freePorts } from '../harness/ports.js';
-import { findMissingStore, startStore } from '../harness/store-servers.js';
-import type { BareSetup } from './bare-node.js';
-import { startNodes } from './nodes.js';
-import type { NodeSettings } from './plant-node.js';
+import { findObstacle } from '../../test/compatibility/history.ts';
+import { buildRelease } from '../../test/compatibility/old-release.ts';
+import { findMissingServer } from '../fleet/storm/systems.ts';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { startMosquitto } from '../harness/mosquitto.ts';
+import { freePort, freePorts } from '../harness/ports.ts';
+import { findMissingStore, startStore } from '../harness/store-servers.ts';
+import type { BareSetup } from './bare-node.ts';
+import { startNodes } from './nodes.ts';
+import type { NodeSettings } from './plant-node.ts';
 
 /** The brokers that acknowledge a report when two of their three servers have synced it. */
 export const replicatedPeers = ['rabbitmq', 'nats-synced'] as const;

@@ -2,15 +2,15 @@
 import { spawn } from 'node:child_process';
 import { on, once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { connectGuest, type GuestNode } from '../../src/index.js';
-import { type Agent, Crew } from '../harness/agents.js';
-import type { Outcome } from '../harness/lines.js';
-import { rootDir } from '../harness/paths.js';
-import { freePort } from '../harness/ports.js';
-import { Sheet } from '../harness/sheet.js';
-import { median, tidyNumber } from '../harness/stats.js';
-import type { Traffic } from '../mqtt/clients.js';
-import { type BenchOptions, describeMethod } from '../options.js';
+import { connectGuest, type GuestNode } from '../../src/index.ts';
+import { type Agent, Crew } from '../harness/agents.ts';
+import type { Outcome } from '../harness/lines.ts';
+import { rootDir } from '../harness/paths.ts';
+import { freePort } from '../harness/ports.ts';
+import { Sheet } from '../harness/sheet.ts';
+import { median, tidyNumber } from '../harness/stats.ts';
+import type { Traffic } from '../mqtt/clients.ts';
+import { type BenchOptions, describeMethod } from '../options.ts';
 
 /** Pairs of a publisher and a subscriber for each process. */
 const pairs = 200;
@@ -97,7 +97,7 @@ async function runRound(
 }
 
 async function startProcesses(ports: readonly number[], ends: Ends): Promise<readonly GuestNode[]> {
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bench/processes/program.ts', ...ports.map(String)], {
+  const child = spawn(process.execPath, ['bench/processes/program.ts', ...ports.map(String)], {
     cwd: rootDir,
     stdio: ['ignore', 'pipe', 'inherit'],
   });

@@ -1,8 +1,8 @@
 /** One process for each port in the arguments. Each has a port of its own, so that the bench decides which clients meet. */
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import { packageEntry } from '../harness/paths.js';
-import { Profiler } from '../harness/profile.js';
+import type * as Scalebus from '../../src/index.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { Profiler } from '../harness/profile.ts';
 
 const { call, createMqttBroker, defineService, runProcesses } = (await import(
   pathToFileURL(packageEntry).href

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { closeSync, fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from 'scalebus';
-import type { Actor, Roles } from '../harness/agent.js';
-import { sharedNowUs } from '../harness/clock.js';
-import { closedLoop, type LoopResult } from '../harness/closed-loop.js';
-import { packageEntry } from '../harness/paths.js';
-import { Samples } from '../harness/samples.js';
-import { median } from '../harness/stats.js';
-import { connectEtcdGrpc, type KeyClient } from './etcd-grpc.js';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { sharedNowUs } from '../harness/clock.ts';
+import { closedLoop, type LoopResult } from '../harness/closed-loop.ts';
+import { packageEntry } from '../harness/paths.ts';
+import { Samples } from '../harness/samples.ts';
+import { median } from '../harness/stats.ts';
+import { connectEtcdGrpc, type KeyClient } from './etcd-grpc.ts';
 
 /** What a client is asked to do. */
 export interface Load {

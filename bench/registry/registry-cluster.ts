@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeOptions } from 'scalebus';
-import type { Entry } from '../contender.js';
-import { type Agent, Crew } from '../harness/agents.js';
-import { freePort } from '../harness/ports.js';
-import { startStore, storeOptions, type StoreServer } from '../harness/store-servers.js';
+import type { Entry } from '../contender.ts';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { freePort } from '../harness/ports.ts';
+import { startStore, storeOptions, type StoreServer } from '../harness/store-servers.ts';
 
 /** The processes of one round. */
 export interface RegistryCluster {

@@ -1,16 +1,16 @@
 /** The embedded registry beside etcd, ZooKeeper and databases. Every write is synced. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { itself } from '../contenders.js';
-import { until } from '../harness/clock.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import type { Round } from '../harness/lines.js';
-import { readProcess } from '../harness/meter.js';
-import type { Bench, Run } from '../harness/run.js';
-import { median } from '../harness/stats.js';
-import { roundOf } from '../suite/rpc.js';
-import type { Load } from './child.js';
-import { type RegistryCluster, withCluster } from './registry-cluster.js';
+import { itself } from '../contenders.ts';
+import { until } from '../harness/clock.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import type { Round } from '../harness/lines.ts';
+import { readProcess } from '../harness/meter.ts';
+import type { Bench, Run } from '../harness/run.ts';
+import { median } from '../harness/stats.ts';
+import { roundOf } from '../suite/rpc.ts';
+import type { Load } from './child.ts';
+import { type RegistryCluster, withCluster } from './registry-cluster.ts';
 
 const rivals = ['etcd', 'zookeeper', 'mariadb'];
 const write = { name: 'write x64', work: 'write', payload: 100, concurrency: 64, rivals } as const;

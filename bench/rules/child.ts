@@ -4,10 +4,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type * as Package from '../../src/index.js';
-import type { Actor, Roles } from '../harness/agent.js';
-import { pause } from '../harness/clock.js';
-import { packageEntry } from '../harness/paths.js';
+import type * as Package from '../../src/index.ts';
+import type { Actor, Roles } from '../harness/agent.ts';
+import { pause } from '../harness/clock.ts';
+import { packageEntry } from '../harness/paths.ts';
 import {
   type Engine,
   type EngineOptions,
@@ -17,7 +17,7 @@ import {
   sumSamples,
   toActor,
   type Windows,
-} from './work.js';
+} from './work.ts';
 
 const { createNode, startRules } = (await import(pathToFileURL(packageEntry).href)) as typeof Package;
 const from = reportTopic('{device}');

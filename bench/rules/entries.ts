@@ -1,5 +1,5 @@
 /** Whom the rules bench compares with. */
-import type { Entry } from '../contender.js';
+import type { Entry } from '../contender.ts';
 
 /** A handler on the same bus, and Node-RED. */
 export const ruleEntries: readonly Entry[] = [

@@ -1,11 +1,11 @@
 /** Rules beside a hand-written handler and Node-RED, and the death of the node that owns a key. */
-import type { RoleInfo } from '../../src/state/placement/api.js';
-import type { Entry } from '../contender.js';
-import { type Agent, Crew } from '../harness/agents.js';
-import { pause } from '../harness/clock.js';
-import type { Round } from '../harness/lines.js';
-import type { Bench, Case, Run } from '../harness/run.js';
-import type { EngineOptions } from './work.js';
+import type { RoleInfo } from '../../src/state/placement/api.ts';
+import type { Entry } from '../contender.ts';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { pause } from '../harness/clock.ts';
+import type { Round } from '../harness/lines.ts';
+import type { Bench, Case, Run } from '../harness/run.ts';
+import type { EngineOptions } from './work.ts';
 
 const ownModule = 'bench/rules/child.ts';
 const filter: Case = { name: 'filter and map', payload: undefined, concurrency: 1, rivals: ['node-red'] };

@@ -1,8 +1,8 @@
 /** The work of the rules bench, and the loop that checks and measures it. It is the same for every contender. */
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import type { Actor } from '../harness/agent.js';
-import type { Round } from '../harness/lines.js';
+import type { Actor } from '../harness/agent.ts';
+import type { Round } from '../harness/lines.ts';
 
 /** `filter`: one report in ten is too hot, and is mapped to a new event. `average`: each report goes into the window of its device. */
 export type Work = 'filter' | 'average';

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
-import { countParts } from './count-parts.js';
-import { openSocket } from './heap.js';
-import { watch } from './passed.js';
-import { askApi, awaitTopic, key, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.js';
+import { countParts } from './count-parts.ts';
+import { openSocket } from './heap.ts';
+import { watch } from './passed.ts';
+import { askApi, awaitTopic, key, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.ts';
 
 /** Values that stay on the hub. */
 export function edge(rig: Rig, node: MeasuredNode): Promise<void> {

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/index.js';
-import { until } from '../harness/clock.js';
-import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { until } from '../harness/clock.ts';
+import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.ts';
 
 const copy = `'value.map(r, {"t": r.at, "v": r.value})'`;
 /** About 10 kB. A key of a rule keeps at most 16 KiB of one value. */

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/index.js';
-import { send } from './heap.js';
-import { askApi, awaitTopic, type Connect, type MeasuredNode, type Rig, startBroker } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { send } from './heap.ts';
+import { askApi, awaitTopic, type Connect, type MeasuredNode, type Rig, startBroker } from './rig.ts';
 
 interface Site {
   readonly rig: Rig;

@@ -1,10 +1,10 @@
 /** One account with many small frames, or with many clients that get the same message. */
 import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
-import { connectRsocket } from '../../src/index.js';
-import { openSocket, send } from './heap.js';
-import { programService } from './program.js';
-import { type MeasuredNode, type Rig, startBroker } from './rig.js';
+import { connectRsocket } from '../../src/index.ts';
+import { openSocket, send } from './heap.ts';
+import { programService } from './program.ts';
+import { type MeasuredNode, type Rig, startBroker } from './rig.ts';
 
 export async function crowds(rig: Rig, node: MeasuredNode): Promise<void> {
   const connect = await startBroker(node);

@@ -5,9 +5,9 @@ import { get } from 'node:http';
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { generate } from 'mqtt-packet';
-import { readField } from '../../src/base/errors.js';
-import { askApi, awaitTopic, key, type MeasuredNode, type Rig, startBroker } from './rig.js';
-import { open, sendAndClose } from './strangers.js';
+import { readField } from '../../src/base/errors.ts';
+import { askApi, awaitTopic, key, type MeasuredNode, type Rig, startBroker } from './rig.ts';
+import { open, sendAndClose } from './strangers.ts';
 
 interface Port {
   readonly name: string;

@@ -1,8 +1,8 @@
 /** The heaviest values of an edge in the expressions of the operator's rules, and rules whose work has no end. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/base/errors.js';
-import { askApi, awaitTopic, type MeasuredNode, type Rig } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import { askApi, awaitTopic, type MeasuredNode, type Rig } from './rig.ts';
 
 interface Case {
   readonly name: string;

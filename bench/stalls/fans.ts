@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import type { Socket } from 'node:net';
 import { generate } from 'mqtt-packet';
-import { logIn } from './ends.js';
-import { openSocket } from './heap.js';
-import { askApi, type MeasuredNode, type Rig, startBroker } from './rig.js';
+import { logIn } from './ends.ts';
+import { openSocket } from './heap.ts';
+import { askApi, type MeasuredNode, type Rig, startBroker } from './rig.ts';
 
 export async function fans(rig: Rig, node: MeasuredNode): Promise<void> {
   await sendToClients(rig, node);

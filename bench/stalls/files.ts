@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createConnection, type Socket } from 'node:net';
-import type { Rig } from './rig.js';
-import { noise, open, sendAndClose } from './strangers.js';
+import type { Rig } from './rig.ts';
+import { noise, open, sendAndClose } from './strangers.ts';
 
 /** Requests with and without a ticket. The file is larger than the cache of its node. */
 export async function files(rig: Rig): Promise<void> {

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { WebSocket } from 'ws';
-import { bytesToBase64 } from '../../src/base/base64.js';
-import { readField } from '../../src/base/errors.js';
-import { connectRsocket } from '../../src/index.js';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { programService } from './program.js';
-import { askApi, key, type MeasuredNode, type Rig } from './rig.js';
+import { bytesToBase64 } from '../../src/base/base64.ts';
+import { readField } from '../../src/base/errors.ts';
+import { connectRsocket } from '../../src/index.ts';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
+import { programService } from './program.ts';
+import { askApi, key, type MeasuredNode, type Rig } from './rig.ts';
 
 const headers = { authorization: `Basic ${btoa(`admin:${key}`)}`, 'content-type': 'application/json' };
 

@@ -1,6 +1,6 @@
 /** The largest questions that the history answers through a console. */
 import assert from 'node:assert/strict';
-import { askApi, type MeasuredNode, type Rig } from './rig.js';
+import { askApi, type MeasuredNode, type Rig } from './rig.ts';
 
 const [secondMs, dayMs] = [1000, 86_400_000];
 

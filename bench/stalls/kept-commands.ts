@@ -1,9 +1,9 @@
 /** Devices whose records are as large as kept commands make them. Their names have one slot, so their states change in one write. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { keyToSlot } from '../../src/state/placement/machine/key-slot.js';
-import { askApi, type MeasuredNode, type Rig } from './rig.js';
-import { open } from './strangers.js';
+import { keyToSlot } from '../../src/state/placement/machine/key-slot.ts';
+import { askApi, type MeasuredNode, type Rig } from './rig.ts';
+import { open } from './strangers.ts';
 
 const deviceSlots = 1024;
 

@@ -4,28 +4,28 @@
  * It exits with an error if a node ends, a case does not end, or an answer is wrong.
  */
 import assert from 'node:assert/strict';
-import { leaseRequestMs, leaseMs } from '../../src/state/placement/machine/lease.js';
-import type { ProgramGoal } from '../harness/program-lines.js';
-import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
-import { configured } from './configured.js';
-import { converted } from './converted.js';
-import { crowds } from './crowds.js';
-import { ends } from './ends.js';
-import { expressions } from './expressions.js';
-import { fans } from './fans.js';
-import { files } from './files.js';
-import { applies, cancels, readers } from './heap.js';
-import { history } from './history.js';
-import { keptCommands } from './kept-commands.js';
-import { passed } from './passed.js';
-import { patterns, products, rules } from './resources.js';
-import { returned } from './returned.js';
-import { endIdleProcesses, Rig, type Row } from './rig.js';
-import { ruleStates } from './rule-states.js';
-import { fullSlot, retained, sessions, slots } from './sessions.js';
-import { statements } from './statements.js';
-import { frames, logins, ports } from './strangers.js';
-import { tenants } from './tenants.js';
+import { leaseRequestMs, leaseMs } from '../../src/state/placement/machine/lease.ts';
+import type { ProgramGoal } from '../harness/program-lines.ts';
+import { api, browsers, edge, forwarded, templates, yaml } from './accounts.ts';
+import { configured } from './configured.ts';
+import { converted } from './converted.ts';
+import { crowds } from './crowds.ts';
+import { ends } from './ends.ts';
+import { expressions } from './expressions.ts';
+import { fans } from './fans.ts';
+import { files } from './files.ts';
+import { applies, cancels, readers } from './heap.ts';
+import { history } from './history.ts';
+import { keptCommands } from './kept-commands.ts';
+import { passed } from './passed.ts';
+import { patterns, products, rules } from './resources.ts';
+import { returned } from './returned.ts';
+import { endIdleProcesses, Rig, type Row } from './rig.ts';
+import { ruleStates } from './rule-states.ts';
+import { fullSlot, retained, sessions, slots } from './sessions.ts';
+import { statements } from './statements.ts';
+import { frames, logins, ports } from './strangers.ts';
+import { tenants } from './tenants.ts';
 
 /** For what a stranger or a tenant can cause. */
 const goalMs = 100;

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { extname, join } from 'node:path';
-import type { SitePlan } from './site.js';
+import type { SitePlan } from './site.ts';
 
 /** A process with a heap of 256 MB, which runs one node at a time. It ends with this process. */
 export class NodeProcess {

@@ -1,7 +1,7 @@
 /** The process of the node under load. It answers each message of its parent with its longest turn since the last one. */
-import { must } from '../../src/base/assert.js';
-import { LongestTurn } from '../harness/longest-turn.js';
-import { type Site, type SitePlan, startSite } from './site.js';
+import { must } from '../../src/base/assert.ts';
+import { LongestTurn } from '../harness/longest-turn.ts';
+import { type Site, type SitePlan, startSite } from './site.ts';
 
 const turn = new LongestTurn(Number(process.argv[2]));
 let site: Site | undefined;

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/base/errors.js';
-import { openSocket } from './heap.js';
-import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import { openSocket } from './heap.ts';
+import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.ts';
 
 const patient = { timeoutMs: 60_000 };
 

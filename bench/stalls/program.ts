@@ -1,7 +1,7 @@
 /** What a program serves on the node, for the cases that try to fill its heap. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { call, type ClusterNode, defineService, oneWay, stream } from '../../src/index.js';
-import { countParts } from './count-parts.js';
+import { call, type ClusterNode, defineService, oneWay, stream } from '../../src/index.ts';
+import { countParts } from './count-parts.ts';
 
 export const programService = defineService('program', {
   version: '1.0.0',

@@ -1,7 +1,7 @@
 /** Rules, products and patterns at their limits. */
 import assert from 'node:assert/strict';
-import { readField } from '../../src/base/errors.js';
-import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.ts';
 
 export async function rules(rig: Rig, node: MeasuredNode): Promise<void> {
   const rule = (name: string, rest: string): string => `kind: rule\nname: ${name}\nfrom: /in/${name}\n${rest}`;

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { bytesToBase64 } from '../../src/base/base64.js';
-import { readField } from '../../src/base/errors.js';
-import { type ClusterNode, connectRsocket } from '../../src/index.js';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { valueBytesMax } from '../../src/io/storage/machine/record-writer.js';
-import { countParts } from './count-parts.js';
-import { openSocket, send } from './heap.js';
-import { programService } from './program.js';
-import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
+import { bytesToBase64 } from '../../src/base/base64.ts';
+import { readField } from '../../src/base/errors.ts';
+import { type ClusterNode, connectRsocket } from '../../src/index.ts';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
+import { valueBytesMax } from '../../src/io/storage/machine/record-writer.ts';
+import { countParts } from './count-parts.ts';
+import { openSocket, send } from './heap.ts';
+import { programService } from './program.ts';
+import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.ts';
 
 const patient = { timeoutMs: 60_000 };
 

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { generate, parse } from 'coap-packet';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import { readField } from '../../src/base/errors.js';
-import { createNode } from '../../src/index.js';
-import { NodeProcess } from './node-process.js';
-import type { SitePlan } from './site.js';
+import { readField } from '../../src/base/errors.ts';
+import { createNode } from '../../src/index.ts';
+import { NodeProcess } from './node-process.ts';
+import type { SitePlan } from './site.ts';
 
 /** Of all accounts. */
 export const key = 'the key of the bench of stalls';

@@ -1,11 +1,11 @@
 /** Rules of the operator whose keys, outputs and latest values have 10 kB each: their timers, changes and moves to another node. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readField } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/index.js';
-import { until } from '../harness/clock.js';
-import { applyRule, largeParts, readCounter } from './configured.js';
-import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { until } from '../harness/clock.ts';
+import { applyRule, largeParts, readCounter } from './configured.ts';
+import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.ts';
 
 /** For the steps between cases. A case has its own deadline. */
 const waitMsMax = 60_000;

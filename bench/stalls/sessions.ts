@@ -1,7 +1,7 @@
 /** Large MQTT sessions and slots. */
 import assert from 'node:assert/strict';
 import type { MqttClient } from 'mqtt';
-import { askApi, type MeasuredNode, type Rig, startBroker } from './rig.js';
+import { askApi, type MeasuredNode, type Rig, startBroker } from './rig.ts';
 
 const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };
 

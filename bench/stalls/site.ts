@@ -1,8 +1,8 @@
 /** The node under load, with its console, listeners and broker. */
-import { readField } from '../../src/base/errors.js';
-import { type ClusterNode, createConsole, createMqttBroker, createNode, startListener } from '../../src/index.js';
-import { countParts } from './count-parts.js';
-import { startProgram } from './program.js';
+import { readField } from '../../src/base/errors.ts';
+import { type ClusterNode, createConsole, createMqttBroker, createNode, startListener } from '../../src/index.ts';
+import { countParts } from './count-parts.ts';
+import { startProgram } from './program.ts';
 
 export interface SitePlan {
   readonly name: string;

@@ -1,9 +1,9 @@
 /** Heavy values of an edge in the statements of an SQL bridge. The real driver of MySQL talks to a server in this process, which stores nothing. */
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
-import { readField } from '../../src/base/errors.js';
-import { applyBridge } from './configured.js';
-import { awaitTopic, type MeasuredNode, type Rig } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import { applyBridge } from './configured.ts';
+import { awaitTopic, type MeasuredNode, type Rig } from './rig.ts';
 
 export async function statements(rig: Rig, hub: MeasuredNode): Promise<void> {
   const sockets: Socket[] = [];

@@ -7,8 +7,8 @@ import { get } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { WebSocket } from 'ws';
-import { readField } from '../../src/base/errors.js';
-import { askApi, awaitTopic, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.js';
+import { readField } from '../../src/base/errors.ts';
+import { askApi, awaitTopic, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.ts';
 
 /** The same bytes in each run. */
 export const noise = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(1_000_000));

@@ -1,7 +1,7 @@
 /** A tenant with many rules sends a burst that is within its rate. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { askApi, key, type MeasuredNode, type Rig, startBroker } from './rig.js';
+import { askApi, key, type MeasuredNode, type Rig, startBroker } from './rig.ts';
 
 export async function tenants(rig: Rig, node: MeasuredNode): Promise<void> {
   const connect = await startBroker(node);

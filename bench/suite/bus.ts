@@ -1,14 +1,14 @@
 /** Events: from one to one, one to ten nodes, ten to one, to a group, and with confirmation. */
-import { type Agent, Crew } from '../harness/agents.js';
-import { until } from '../harness/clock.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Case, costOf, metered, type Place, type Run, type Watched } from '../harness/run.js';
-import { untilWarm } from '../harness/warm.js';
-import type { Entry } from '../contender.js';
-import { type Payload, payloadText } from '../payload.js';
-import type { FloodResult, Seen, SubscriberInfo } from '../child/bus.js';
-import { roundOf } from './rpc.js';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { until } from '../harness/clock.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Case, costOf, metered, type Place, type Run, type Watched } from '../harness/run.ts';
+import { untilWarm } from '../harness/warm.ts';
+import type { Entry } from '../contender.ts';
+import { type Payload, payloadText } from '../payload.ts';
+import type { FloodResult, Seen, SubscriberInfo } from '../child/bus.ts';
+import { roundOf } from './rpc.ts';
 
 /** Who publishes to whom. */
 export interface BusCase extends Case {

@@ -1,7 +1,7 @@
 /** Starting the nodes of a cluster, for the benches that need several. */
-import type { Agent } from '../harness/agents.js';
-import type { Place, Run } from '../harness/run.js';
-import type { Entry, Setup } from '../contender.js';
+import type { Agent } from '../harness/agents.ts';
+import type { Place, Run } from '../harness/run.ts';
+import type { Entry, Setup } from '../contender.ts';
 
 /** The module of every node. */
 export const nodeModule = 'bench/child/cluster.ts';

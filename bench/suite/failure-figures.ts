@@ -1,5 +1,5 @@
 /** Counts the losses of a failure for each receiver. A report about one receiver does not cover losses of another. */
-import type { LoadResult, Witness } from '../child/cluster.js';
+import type { LoadResult, Witness } from '../child/cluster.ts';
 
 /** What was seen of one failure. `node-0` loads, `node-1` survives, `node-2` is the victim. */
 export interface FailureSeen {

@@ -5,14 +5,14 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Agent, Crew } from '../harness/agents.js';
-import { pause, sharedNowUs } from '../harness/clock.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Run } from '../harness/run.js';
-import type { Entry } from '../contender.js';
-import type { LoadResult, Witness } from '../child/cluster.js';
-import { everyone, startCluster } from './cluster.js';
-import { assertAccounted, failureFigures, type FailureSeen } from './failure-figures.js';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { pause, sharedNowUs } from '../harness/clock.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Run } from '../harness/run.ts';
+import type { Entry } from '../contender.ts';
+import type { LoadResult, Witness } from '../child/cluster.ts';
+import { everyone, startCluster } from './cluster.ts';
+import { assertAccounted, failureFigures, type FailureSeen } from './failure-figures.ts';
 
 const topic = 'failure/events';
 const service = 'failure';

@@ -1,4 +1,4 @@
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** What it cost to tell a cluster about many subscriptions. */
 export interface InterestCost {

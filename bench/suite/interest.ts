@@ -1,7 +1,7 @@
 /** What it costs a simulated cluster of ten nodes to learn of very many subscriptions of one of them. */
-import { measureInterest, type InterestForm } from './interest-run.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Run } from '../harness/run.js';
+import { measureInterest, type InterestForm } from './interest-run.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Run } from '../harness/run.ts';
 
 const nodes = 10;
 

@@ -1,14 +1,14 @@
 /** Delays at half of each contender's own maximum, at a fixed rate and counted from when each operation was due. */
-import { Crew } from '../harness/agents.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import type { Round } from '../harness/lines.js';
-import type { OpenLoopResult } from '../harness/open-loop.js';
-import type { Percentiles } from '../harness/samples.js';
-import { type Bench, type Case, type Run } from '../harness/run.js';
-import type { Entry } from '../contender.js';
-import type { FloodResult, Seen } from '../child/bus.js';
-import { assembleBus, type BusCase, lostOf, resetBus, warmUpBus } from './bus.js';
-import { assembleRpc, warmUp } from './rpc.js';
+import { Crew } from '../harness/agents.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import type { Round } from '../harness/lines.ts';
+import type { OpenLoopResult } from '../harness/open-loop.ts';
+import type { Percentiles } from '../harness/samples.ts';
+import { type Bench, type Case, type Run } from '../harness/run.ts';
+import type { Entry } from '../contender.ts';
+import type { FloodResult, Seen } from '../child/bus.ts';
+import { assembleBus, type BusCase, lostOf, resetBus, warmUpBus } from './bus.ts';
+import { assembleRpc, warmUp } from './rpc.ts';
 
 const share = 0.5;
 /**

@@ -1,9 +1,9 @@
 /** Publishing inside one process, by number and kind of subscriptions. */
-import { Crew } from '../harness/agents.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Case, type Run } from '../harness/run.js';
-import type { Entry } from '../contender.js';
-import type { LocalOptions, LocalResult } from '../child/local.js';
+import { Crew } from '../harness/agents.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Case, type Run } from '../harness/run.ts';
+import type { Entry } from '../contender.ts';
+import type { LocalOptions, LocalResult } from '../child/local.ts';
 
 interface LocalCase extends Case {
   readonly shape: LocalOptions['shape'];

@@ -1,17 +1,17 @@
 /** A call or an event that has nobody to share a write with, beside the same in the last release. */
 import assert from 'node:assert/strict';
-import { baselineRelease } from '../../test/compatibility/history.js';
-import type { Entry } from '../contender.js';
-import { chooseEntries } from '../contenders.js';
-import { Crew } from '../harness/agents.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import type { Round } from '../harness/lines.js';
-import type { Bench, Case, Place, Run } from '../harness/run.js';
-import { compareRounds } from '../harness/stats.js';
-import { type Start, type Started, takeTurns } from '../harness/turns.js';
-import { assembleBus, type BusCase, floodOnce, measureBus, warmUpBus } from './bus.js';
-import { chooseReleased, released, withPackage } from './released.js';
-import { assembleRpc, measureCalls, roundOf, warmUp } from './rpc.js';
+import { baselineRelease } from '../../test/compatibility/history.ts';
+import type { Entry } from '../contender.ts';
+import { chooseEntries } from '../contenders.ts';
+import { Crew } from '../harness/agents.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import type { Round } from '../harness/lines.ts';
+import type { Bench, Case, Place, Run } from '../harness/run.ts';
+import { compareRounds } from '../harness/stats.ts';
+import { type Start, type Started, takeTurns } from '../harness/turns.ts';
+import { assembleBus, type BusCase, floodOnce, measureBus, warmUpBus } from './bus.ts';
+import { chooseReleased, released, withPackage } from './released.ts';
+import { assembleRpc, measureCalls, roundOf, warmUp } from './rpc.ts';
 
 const call: Case = { name: 'call', payload: 100, concurrency: 1 };
 const event: BusCase = {

@@ -2,11 +2,11 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Crew } from '../harness/agents.js';
-import { compiledPath, rootDir } from '../harness/paths.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Run } from '../harness/run.js';
-import type { MicroResult } from '../child/micro.js';
+import { Crew } from '../harness/agents.ts';
+import { compiledPath, rootDir } from '../harness/paths.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Run } from '../harness/run.ts';
+import type { MicroResult } from '../child/micro.ts';
 
 const folder = 'bench/micro';
 const nodeFlags = ['--expose-gc', '--max-old-space-size=4096'];

@@ -1,10 +1,10 @@
 /** What a program that uses only calls and events pays for the features that came after the last release. */
-import { baselineRelease } from '../../test/compatibility/history.js';
-import type { Bench, Case } from '../harness/run.js';
-import { type BusCase, measureBus } from './bus.js';
-import { chooseReleased, released, withPackage } from './released.js';
-import { measureCalls } from './rpc.js';
-import { measureStart, thirdNode } from './startup.js';
+import { baselineRelease } from '../../test/compatibility/history.ts';
+import type { Bench, Case } from '../harness/run.ts';
+import { type BusCase, measureBus } from './bus.ts';
+import { chooseReleased, released, withPackage } from './released.ts';
+import { measureCalls } from './rpc.ts';
+import { measureStart, thirdNode } from './startup.ts';
 
 /** Two medians of the same code differ by up to this share on two shared cores. */
 const noise = 0.1;

@@ -1,9 +1,9 @@
 /** Lets the last release take part in a case, beside this code and nobody else. */
 import { join } from 'node:path';
-import { findObstacle, baselineRelease } from '../../test/compatibility/history.js';
-import { buildRelease } from '../../test/compatibility/old-release.js';
-import type { Entry } from '../contender.js';
-import type { MeasureOptions, Run } from '../harness/run.js';
+import { findObstacle, baselineRelease } from '../../test/compatibility/history.ts';
+import { buildRelease } from '../../test/compatibility/old-release.ts';
+import type { Entry } from '../contender.ts';
+import type { MeasureOptions, Run } from '../harness/run.ts';
 
 /** The name of the last release as a contender. */
 export const released = `scalebus-${baselineRelease}`;

@@ -1,12 +1,12 @@
 /** The echo of the bench `rpc` between two programs in Java or Go. */
-import type { Entry } from '../contender.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import { startJava } from '../harness/java.js';
-import type { LineProcess } from '../harness/line-process.js';
-import { readProcess } from '../harness/meter.js';
-import { startNatsClient } from '../harness/nats.js';
-import { javaBuildOf } from '../harness/needs.js';
-import type { costOf, RunningBroker } from '../harness/run.js';
+import type { Entry } from '../contender.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import { startJava } from '../harness/java.ts';
+import type { LineProcess } from '../harness/line-process.ts';
+import { readProcess } from '../harness/meter.ts';
+import { startNatsClient } from '../harness/nats.ts';
+import { javaBuildOf } from '../harness/needs.ts';
+import type { costOf, RunningBroker } from '../harness/run.ts';
 
 /** The load of one round. */
 export interface ProgramLoad {

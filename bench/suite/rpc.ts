@@ -1,13 +1,13 @@
 /** Request and response: an echo between two processes. */
-import { type Agent, type AgentSpec, Crew } from '../harness/agents.js';
-import type { LoopResult } from '../harness/closed-loop.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Case, costOf, memoryAlone, metered, type Place, type Run } from '../harness/run.js';
-import { untilWarm } from '../harness/warm.js';
-import type { Entry } from '../contender.js';
-import { isProgram } from '../contenders.js';
-import { type Payload, payloadText } from '../payload.js';
-import { measurePrograms } from './rpc-programs.js';
+import { type Agent, type AgentSpec, Crew } from '../harness/agents.ts';
+import type { LoopResult } from '../harness/closed-loop.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Case, costOf, memoryAlone, metered, type Place, type Run } from '../harness/run.ts';
+import { untilWarm } from '../harness/warm.ts';
+import type { Entry } from '../contender.ts';
+import { isProgram } from '../contenders.ts';
+import { type Payload, payloadText } from '../payload.ts';
+import { measurePrograms } from './rpc-programs.ts';
 
 const kiB = 1024;
 const miB = kiB * kiB;

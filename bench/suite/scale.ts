@@ -1,11 +1,11 @@
 /** Many nodes on one machine: total throughput in a ring, what interest costs, how long it takes to converge. */
-import { type Agent, Crew } from '../harness/agents.js';
-import { until } from '../harness/clock.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Run } from '../harness/run.js';
-import type { Entry } from '../contender.js';
-import type { RingResult } from '../child/cluster.js';
-import { everyone, startCluster } from './cluster.js';
+import { type Agent, Crew } from '../harness/agents.ts';
+import { until } from '../harness/clock.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Run } from '../harness/run.ts';
+import type { Entry } from '../contender.ts';
+import type { RingResult } from '../child/cluster.ts';
+import { everyone, startCluster } from './cluster.ts';
 
 const topicsEach = 100;
 const windowOf = 256;

@@ -1,10 +1,10 @@
 /** From the start of a process to a member of a three-node cluster, and its memory when nothing happens. */
-import { Crew } from '../harness/agents.js';
-import { pause } from '../harness/clock.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Case, type Run } from '../harness/run.js';
-import type { Entry } from '../contender.js';
-import { addNode, nextSetup } from './cluster.js';
+import { Crew } from '../harness/agents.ts';
+import { pause } from '../harness/clock.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Case, type Run } from '../harness/run.ts';
+import type { Entry } from '../contender.ts';
+import { addNode, nextSetup } from './cluster.ts';
 
 /** The node that is measured joins two others. */
 export const thirdNode: Case = { name: 'third node', payload: undefined, concurrency: 1 };

@@ -1,11 +1,11 @@
 /** Streams: items a second with credit, and the memory of both sides when the consumer never reads. */
-import { pause } from '../harness/clock.js';
-import { Crew } from '../harness/agents.js';
-import type { Round } from '../harness/lines.js';
-import { type Bench, type Case, costOf, metered, type Run } from '../harness/run.js';
-import type { Entry } from '../contender.js';
-import { type Payload, payloadText } from '../payload.js';
-import type { StreamResult } from '../child/stream.js';
+import { pause } from '../harness/clock.ts';
+import { Crew } from '../harness/agents.ts';
+import type { Round } from '../harness/lines.ts';
+import { type Bench, type Case, costOf, metered, type Run } from '../harness/run.ts';
+import type { Entry } from '../contender.ts';
+import { type Payload, payloadText } from '../payload.ts';
+import type { StreamResult } from '../child/stream.ts';
 
 const kiB = 1024;
 /** Both sides together may grow by this while nobody reads: buffers of sockets, slabs and credit. */

@@ -14,10 +14,10 @@ import { join } from 'node:path';
 import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
-import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
-import { until } from '../harness/clock.js';
-import { LongestTurn } from '../harness/longest-turn.js';
-import type { ProgramGoal } from '../harness/program-lines.js';
+import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.ts';
+import { until } from '../harness/clock.ts';
+import { LongestTurn } from '../harness/longest-turn.ts';
+import type { ProgramGoal } from '../harness/program-lines.ts';
 
 const isSmoke = process.argv.includes('--smoke');
 const [phaseMs, rounds] = isSmoke ? [500, 1] : [5000, 5];

@@ -7,9 +7,9 @@ import assert from 'node:assert/strict';
 import { Session } from 'node:inspector/promises';
 import { posix } from 'node:path';
 import { parseArgs } from 'node:util';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { addCount } from '../../src/testing/sim-scenario.js';
-import { findLargestShare, type NodeCounts, report, SimPlant, subtractCounts } from './sim-plant.js';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { addCount } from '../../src/testing/sim-scenario.ts';
+import { findLargestShare, type NodeCounts, report, SimPlant, subtractCounts } from './sim-plant.ts';
 
 /** Numbers of calls, by the file and name of the function. */
 type Calls = Record<string, number>;

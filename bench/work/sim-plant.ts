@@ -1,8 +1,8 @@
-import { createBrokerDevices } from '../../src/features/broker/devices/broker-devices.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
+import { createBrokerDevices } from '../../src/features/broker/devices/broker-devices.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 
 /** One count for each node. An event is a callback of the event loop, such as a timer, a read or a finished write. */
 export interface NodeCounts {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import type { Report, View } from './process.js';
+import type { Report, View } from './process.ts';
 
 /** Gets the notifications of the node processes. */
 export interface ChildListener {

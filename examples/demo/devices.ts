@@ -3,7 +3,7 @@
  * Those on TCP and HTTP use nothing of scalebus: any device can take their place.
  */
 import { type DeviceBehavior, simulateDevices } from 'scalebus';
-import { type DeviceLink, openLink } from './device-links.js';
+import { type DeviceLink, openLink } from './device-links.ts';
 
 /** Options of `startFleet`. */
 export interface FleetOptions {

@@ -1,6 +1,6 @@
-/** The gateway process: a node for devices on MQTT, TCP and HTTP. Run it alone with `npx tsx examples/demo/gateway.ts`. */
+/** The gateway process: a node for devices on MQTT, TCP and HTTP. Run it alone with `node -C scalebus-source examples/demo/gateway.ts`. */
 import { ClusterError, createMqttBroker, createNode, type MqttBroker, startListener } from 'scalebus';
-import { label, report, serveRate, stopOnSignal } from './process.js';
+import { label, report, serveRate, stopOnSignal } from './process.ts';
 
 const node = createNode({ name: 'gateway', label });
 await node.start();

@@ -3,14 +3,14 @@
  * under its name. `--once` ends when enough events have crossed the cluster, and prints a summary as JSON.
  *
  * To use a copy of this folder elsewhere, install scalebus as the README says, then run `npm pkg set type=module` and
- * `npm install tsx log-update picocolors`.
+ * `npm install log-update picocolors`.
  */
 import { createLogUpdate } from 'log-update';
-import { startBoiler } from './boiler.js';
-import { type Fleet, startFleet } from './devices.js';
-import type { View } from './process.js';
-import { startChildren } from './children.js';
-import { viewLines } from './view.js';
+import { startBoiler } from './boiler.ts';
+import { type Fleet, startFleet } from './devices.ts';
+import type { View } from './process.ts';
+import { startChildren } from './children.ts';
+import { viewLines } from './view.ts';
 
 const once = process.argv.includes('--once');
 const goal = { reports: 100, alarms: 5, acknowledged: 5 };

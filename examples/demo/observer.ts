@@ -1,7 +1,7 @@
 /** The observer process: a node that counts and records events, and serves the console. It reports to its parent process twice a second. */
 import { fileURLToPath } from 'node:url';
 import { clusterAlarms, ClusterError, createConsole, createNode, startRules } from 'scalebus';
-import { dataOf, label, type Rates, rateService, report, serveRate, stopOnSignal, type View } from './process.js';
+import { dataOf, label, type Rates, rateService, report, serveRate, stopOnSignal, type View } from './process.ts';
 
 const node = createNode({ name: 'observer', label, ...dataOf('observer') });
 await node.start();

@@ -1,8 +1,8 @@
-/** The rules process: a node that keeps the registry and runs the rules. Run it alone with `npx tsx examples/demo/rules.ts`. */
+/** The rules process: a node that keeps the registry and runs the rules. Run it alone with `node -C scalebus-source examples/demo/rules.ts`. */
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { createNode, startRules } from 'scalebus';
-import { dataOf, label, report, serveRate, stopOnSignal } from './process.js';
+import { dataOf, label, report, serveRate, stopOnSignal } from './process.ts';
 
 const node = createNode({ name: 'rules', label, registry: true, ...dataOf('rules') });
 await node.start();

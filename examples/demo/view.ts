@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import { nodeNames } from './children.js';
-import type { View } from './process.js';
+import { nodeNames } from './children.ts';
+import type { View } from './process.ts';
 
 /** What the live view shows. */
 export interface Shown {

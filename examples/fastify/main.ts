@@ -1,5 +1,5 @@
 /**
- * A node inside a Fastify application. Run it with `npx tsx examples/fastify/main.ts`, and ask for http://127.0.0.1:3000/prices/tea.
+ * A node inside a Fastify application. Run it with `node -C scalebus-source examples/fastify/main.ts`, and ask for http://127.0.0.1:3000/prices/tea.
  * A second one, started with PORT=3001, joins the same cluster and prints the orders of the first one too.
  */
 import Fastify from 'fastify';

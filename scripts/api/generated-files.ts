@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import ts from 'typescript';
-import { loadOperations } from '../../src/node/all-operations.js';
-import { createHttpReference } from './http-reference.js';
-import { TypeSchemas } from './type-schemas.js';
+import { loadOperations } from '../../src/node/all-operations.ts';
+import { createHttpReference } from './http-reference.ts';
+import { TypeSchemas } from './type-schemas.ts';
 
 const notice = '// `npm run operations` writes this file from the `operations.ts` files.\n';
 const reference = 'docs/reference/http.md';
@@ -72,7 +72,7 @@ async function createAuditedMethods(): Promise<string> {
   );
   return [
     notice,
-    "import type { AuditRule } from '../../host/operations/audit-rule.js';\n\n",
+    "import type { AuditRule } from '../../host/operations/audit-rule.ts';\n\n",
     '/** The built-in methods that change something. A node records its guests by this table, and so loads no operation. */\n',
     `export const auditedMethods = new Map<string, AuditRule>([\n${rows.toSorted().join('')}]);\n`,
   ].join('');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { loadCommands } from '../../src/cli/add-commands.js';
-import { operations as ofConsole } from '../../src/console/operations.js';
-import { toRoutes } from '../../src/console/route.js';
-import { loadOperations } from '../../src/node/all-operations.js';
-import { describePermissions } from '../../src/host/operations/operation.js';
+import { loadCommands } from '../../src/cli/add-commands.ts';
+import { operations as ofConsole } from '../../src/console/operations.ts';
+import { toRoutes } from '../../src/console/route.ts';
+import { loadOperations } from '../../src/node/all-operations.ts';
+import { describePermissions } from '../../src/host/operations/operation.ts';
 
 const heading = '## Endpoints\n';
 

@@ -1,5 +1,5 @@
-import { loadDescribed } from '../described-fields.js';
-import type { createFormSchemas } from './form-schemas.js';
+import { loadDescribed } from '../described-fields.ts';
+import type { createFormSchemas } from './form-schemas.ts';
 
 /** The file from which the page of the console makes its forms. */
 export const declaredKindsFile = 'web/forms/declared-kinds.ts';
@@ -11,7 +11,7 @@ export async function createDeclaredKinds(): Promise<string> {
     module as { readonly createFormSchemas: typeof createFormSchemas }
   ).createFormSchemas();
   return `// \`npm run options\` writes this file from the declarations of the kinds, and from scripts/forms/form-looks.ts.
-import type { DeclaredKinds } from './form-schema.js';
+import type { DeclaredKinds } from './form-schema.ts';
 
 /** The schemas of all kinds of resources. */
 export const declaredKinds: DeclaredKinds = {

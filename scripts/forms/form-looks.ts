@@ -2,9 +2,9 @@
  * What a declaration does not say about its form: the main fields, names for people, and examples. A key is a regular expression for the first place
  * of a group or field, such as `product.properties.unit`. A field that is not named here still gets its input.
  */
-import { adminAreas } from '../../src/cluster/access/api.js';
-import { constraintsByType } from '../../src/features/devices/models/native-model.js';
-import { type FormSchema, itemSchemaOf } from '../../web/forms/form-schema.js';
+import { adminAreas } from '../../src/cluster/access/api.ts';
+import { constraintsByType } from '../../src/features/devices/models/native-model.ts';
+import { type FormSchema, itemSchemaOf } from '../../web/forms/form-schema.ts';
 
 /** Keywords for the schema of a field, or what changes it. */
 export type FieldLook = FormSchema | ((schema: FormSchema) => FormSchema);

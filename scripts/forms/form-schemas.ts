@@ -1,6 +1,6 @@
 /** Makes the schemas of the forms of the console from the declarations. Load it by `loadDescribed`, or it has no help texts. */
 import assert from 'node:assert/strict';
-import { commonFieldsOf, loadDocumentKinds } from '../../src/cli/file-schemas.js';
+import { commonFieldsOf, loadDocumentKinds } from '../../src/cli/file-schemas.ts';
 import {
   type Field,
   type Form,
@@ -10,15 +10,15 @@ import {
   type Range,
   type Shape,
   findShortName,
-} from '../../src/config/field.js';
-import { descriptionOf, defaultOf } from '../../src/config/json-schema.js';
-import { choice, fields } from '../../src/config/kinds.js';
-import { tokenPermissions } from '../../src/node/logins/stored-token.js';
-import { builtInConnectors } from '../../src/features/bridges/built-in-connectors.js';
-import { bridgeFieldsOf } from '../../src/features/bridges/options.js';
-import { tenantKinds } from '../../src/state/resources/tenant-documents.js';
-import type { DeclaredKinds, FormSchema, Variant } from '../../web/forms/form-schema.js';
-import { type FieldLook, fieldLooks, groupLooks } from './form-looks.js';
+} from '../../src/config/field.ts';
+import { descriptionOf, defaultOf } from '../../src/config/json-schema.ts';
+import { choice, fields } from '../../src/config/kinds.ts';
+import { tokenPermissions } from '../../src/node/logins/stored-token.ts';
+import { builtInConnectors } from '../../src/features/bridges/built-in-connectors.ts';
+import { bridgeFieldsOf } from '../../src/features/bridges/options.ts';
+import { tenantKinds } from '../../src/state/resources/tenant-documents.ts';
+import type { DeclaredKinds, FormSchema, Variant } from '../../web/forms/form-schema.ts';
+import { type FieldLook, fieldLooks, groupLooks } from './form-looks.ts';
 
 const anyValue = { $ref: 'any' };
 const anyForms: FormSchema = {

@@ -1,13 +1,13 @@
 /** The gates of CI, and those of `npm run test:long`. Decisions 0093 and 0152 have the reasons. */
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { faults } from '../../test/faults/faults.js';
-import { isBelowConnectors, isServerTestAffected } from '../tests/affected.js';
-import { simulationFlags } from '../tests/engine-flags.js';
-import { mochaCommand } from '../tests/mocha-command.js';
-import { filesOfSet, type TestSet } from '../tests/sets.js';
-import type { Gate, Need, Stage } from './gate.js';
-import { quote } from './run-command.js';
+import { faults } from '../../test/faults/faults.ts';
+import { isBelowConnectors, isServerTestAffected } from '../tests/affected.ts';
+import { simulationFlags } from '../tests/engine-flags.ts';
+import { mochaCommand } from '../tests/mocha-command.ts';
+import { filesOfSet, type TestSet } from '../tests/sets.ts';
+import type { Gate, Need, Stage } from './gate.ts';
+import { quote } from './run-command.ts';
 
 /** For a gate that has only what the others leave of the processor. */
 const hourSeconds = 3600;
@@ -127,7 +127,7 @@ function listFirstStage(): Stage {
     wholeSet('docs', 'loopback'),
     check('unused', 'npx knip && npx knip --production --include files,dependencies'),
     // The gates of the next stage would each begin these builds, and those of the bench in the same folder.
-    check('build', `npm run build && node --import tsx --input-type=module --eval ${quote(compileBench)}`),
+    check('build', `npm run build && node --input-type=module --eval ${quote(compileBench)}`),
   ];
   return { gates, isPrecondition: true };
 }
@@ -211,7 +211,7 @@ function seeds(name: string, words: string): Gate {
 }
 
 function compare(name: string, words: string): Gate {
-  const command = `${['node', ...simulationFlags].join(' --')} --import ./scripts/typescript.js test/comparison/main.ts ${words}`;
+  const command = `${['node', ...simulationFlags].join(' --')} test/comparison/main.ts ${words}`;
   return { name: `compare/${name}`, command, needs: 'spare time', limitSeconds: 2 * hourSeconds };
 }
 

@@ -1,6 +1,6 @@
 import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Counts } from './gate.js';
+import type { Counts } from './gate.ts';
 
 /** A gate that has passed. */
 export interface Pass {

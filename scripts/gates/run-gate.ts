@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Counts, Gate } from './gate.js';
-import { inNamespace, runCommand, sumTimes, withNiceness, withTimes } from './run-command.js';
-import type { Machine } from './schedule.js';
+import type { Counts, Gate } from './gate.ts';
+import { inNamespace, runCommand, sumTimes, withNiceness, withTimes } from './run-command.ts';
+import type { Machine } from './schedule.ts';
 
 const tailLines = 120;
 const variables = {

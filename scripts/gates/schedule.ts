@@ -1,4 +1,4 @@
-import type { Gate, Stage } from './gate.js';
+import type { Gate, Stage } from './gate.ts';
 
 /** What the machine offers. */
 export interface Machine {

@@ -1,4 +1,4 @@
-import type { Stage } from './gate.js';
+import type { Stage } from './gate.ts';
 
 /** When a gate ran. */
 export interface Span {

@@ -37,7 +37,7 @@ export function bundleOnce(): string {
   mkdirSync(builds, { recursive: true });
   removeUnused();
   const draft = mkdtempSync(`${target}-`);
-  execFileSync(process.execPath, ['--import', './scripts/typescript.js', 'scripts/bundle.ts', join(draft, 'dist')], {
+  execFileSync(process.execPath, ['scripts/bundle.ts', join(draft, 'dist')], {
     cwd: checkout,
     env: { ...fewerCollections, ...process.env },
     stdio: ['ignore', 'inherit', 'inherit'],

@@ -4,9 +4,9 @@
  * Each comment also gets the default that the option declares, as the manual shows it.
  */
 import ts from 'typescript';
-import { type Field, formOf, type Shape, findShortName } from '../../src/config/field.js';
-import { loadDescribed } from '../described-fields.js';
-import { describeField } from '../option-tables.js';
+import { type Field, formOf, type Shape, findShortName } from '../../src/config/field.ts';
+import { loadDescribed } from '../described-fields.ts';
+import { describeField } from '../option-tables.ts';
 
 /** Takes and returns the text of each file by its path below `src`, without extension. */
 export async function describeDeclarations(texts: ReadonlyMap<string, string>): Promise<Map<string, string>> {

@@ -16,7 +16,7 @@ export const nestjsEntries = {
  * The helpers that the package does not export, and that are therefore copied into these entries. They must not have
  * state that is shared with a node, or classes that it tests with `instanceof`.
  */
-const copiedHelpers = /\/(bounded-queue|async-context|text|waiting|every|clock)\.js$/;
+const copiedHelpers = /\/(bounded-queue|async-context|text|waiting|every|clock)\.ts$/;
 
 function usePublicEntry(bundler: PluginBuild): void {
   bundler.onResolve({ filter: /^\.\.\// }, ({ path }) =>

@@ -58,7 +58,7 @@ function namesOf(part: ts.Statement | Specifier): readonly string[] {
 function usesOf(part: ts.Statement | Specifier, path: string): readonly Use[] {
   const inModule = (from: ts.Node, name: string): Use[] => {
     const target = from.getText().slice(1, -1);
-    return target.startsWith('.') ? [[join(dirname(path), target.replace(/\.js$/, '')), name]] : [];
+    return target.startsWith('.') ? [[join(dirname(path), target.replace(/\.ts$/, '')), name]] : [];
   };
   if (ts.isImportSpecifier(part) || ts.isExportSpecifier(part)) {
     const { moduleSpecifier } = ts.isImportSpecifier(part) ? part.parent.parent.parent : part.parent.parent;

@@ -1,14 +1,14 @@
 /** The generated parts of the reference of commands. */
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { commonFlags, loadCommands } from '../../src/cli/add-commands.js';
-import type { configFields, flagFields } from '../../src/cli/config-fields.js';
-import { type Field, formOf, type Shape, findShortName } from '../../src/config/field.js';
-import { findSettings, isRepeated } from '../../src/config/settings.js';
-import type { Command, CommandGroup } from '../../src/host/commands/command.js';
-import { loadDescribed } from '../described-fields.js';
-import { describeField, listRows, withDefault } from '../option-tables.js';
-import { toCode, toMarkdownTable } from './markdown-table.js';
+import { commonFlags, loadCommands } from '../../src/cli/add-commands.ts';
+import type { configFields, flagFields } from '../../src/cli/config-fields.ts';
+import { type Field, formOf, type Shape, findShortName } from '../../src/config/field.ts';
+import { findSettings, isRepeated } from '../../src/config/settings.ts';
+import type { Command, CommandGroup } from '../../src/host/commands/command.ts';
+import { loadDescribed } from '../described-fields.ts';
+import { describeField, listRows, withDefault } from '../option-tables.ts';
+import { toCode, toMarkdownTable } from './markdown-table.ts';
 
 type Entry = Command | CommandGroup;
 type FlagRow = readonly [flag: string, description: string];

@@ -1,5 +1,5 @@
 import ts from 'typescript';
-import { parseSourceFile } from './source-files.js';
+import { parseSourceFile } from './source-files.ts';
 
 /** A number at the top level of a file, alone or in an object. */
 export interface Constant {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { isErrorCode, mayHaveRun } from '../../src/base/errors.js';
-import { toCode, toMarkdownTable } from './markdown-table.js';
+import { isErrorCode, mayHaveRun } from '../../src/base/errors.ts';
+import { toCode, toMarkdownTable } from './markdown-table.ts';
 
 /** The codes of `ErrorCode`, each with its line in the comment of that type. Throws if a code has no line. */
 export function createErrorTable(source = readFileSync('src/base/errors.ts', 'utf8')): string {

@@ -6,10 +6,10 @@ import {
   createCommandSections,
   createCommonFlagTable,
   createNodeSettingTable,
-} from './command-tables.js';
-import { createErrorTable } from './error-table.js';
-import { budgetsPage, fillLimitNumbers, limitsPage } from './limit-numbers.js';
-import { metricTables } from './metric-tables.js';
+} from './command-tables.ts';
+import { createErrorTable } from './error-table.ts';
+import { budgetsPage, fillLimitNumbers, limitsPage } from './limit-numbers.ts';
+import { metricTables } from './metric-tables.ts';
 
 const parts: Readonly<Record<string, Readonly<Record<string, () => string | Promise<string>>>>> = {
   'docs/reference/commands.md': {

@@ -3,8 +3,8 @@
  * so the comment has only the end of the path and of the name. It needs no path if no other constant has that name.
  */
 import assert from 'node:assert/strict';
-import { type Constant, readConstants } from './constants.js';
-import { listSourceFiles } from './source-files.js';
+import { type Constant, readConstants } from './constants.ts';
+import { listSourceFiles } from './source-files.ts';
 
 /** The path of the page. */
 export const limitsPage = 'docs/reference/limits.md';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import ts from 'typescript';
-import { toCode, toMarkdownTable } from './markdown-table.js';
-import { listSourceFiles, parseSourceFile } from './source-files.js';
+import { toCode, toMarkdownTable } from './markdown-table.ts';
+import { listSourceFiles, parseSourceFile } from './source-files.ts';
 
 /** What a call of `declareCounter`, `declareGauge` or `declareHistogram` says. */
 export interface MetricDeclaration {

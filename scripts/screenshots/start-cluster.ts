@@ -6,14 +6,14 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { freePort } from '../../bench/harness/ports.js';
-import { minuteMs } from '../../src/console/fleet/fleet-day.js';
-import { must } from '../../src/base/assert.js';
-import { loadDevices } from '../../src/features/devices/api/directory.js';
-import { type ClusterNode, createConsole, createMqttBroker, createNode, simulateDevices } from '../../src/index.js';
-import { eventually } from '../../test/integration/process-fixture.js';
-import { joinTimeoutMs } from '../../test/patient-join.js';
-import { describePlant, measure } from './plant.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { minuteMs } from '../../src/console/fleet/fleet-day.ts';
+import { must } from '../../src/base/assert.ts';
+import { loadDevices } from '../../src/features/devices/api/directory.ts';
+import { type ClusterNode, createConsole, createMqttBroker, createNode, simulateDevices } from '../../src/index.ts';
+import { eventually } from '../../test/integration/process-fixture.ts';
+import { joinTimeoutMs } from '../../test/patient-join.ts';
+import { describePlant, measure } from './plant.ts';
 
 /** The password of the account `anna`. */
 export const password = 'a password for the pictures';

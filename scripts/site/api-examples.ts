@@ -2,7 +2,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import ts from 'typescript';
-import { findAllBlocks } from '../../test/docs/snippets.js';
+import { findAllBlocks } from '../../test/docs/snippets.ts';
 
 /** The statement of a block that has the call. */
 export interface Example {

@@ -1,8 +1,8 @@
 /** Writes the reference of the API as Markdown: a page for each topic, and an index. */
-import { headingToAnchor } from '../../test/docs/links.js';
-import { apiTopics, findTopic, topicToPath } from './api-topics.js';
-import type { Declared, Export, Property } from './api.js';
-import { toPagePath } from './pages.js';
+import { headingToAnchor } from '../../test/docs/links.ts';
+import { apiTopics, findTopic, topicToPath } from './api-topics.ts';
+import type { Declared, Export, Property } from './api.ts';
+import { toPagePath } from './pages.ts';
 
 /** The address of each export by its name. */
 type Addresses = ReadonlyMap<string, string>;

@@ -1,8 +1,8 @@
 /** Reads the API from the declarations of the package. Unlike the source, they have the comment and the default of each option. */
 import { relative, resolve } from 'node:path';
 import ts from 'typescript';
-import { entryPoints } from '../api-surface.js';
-import { type Example, findExamples, writeTestedBlocks } from './api-examples.js';
+import { entryPoints } from '../api-surface.ts';
+import { type Example, findExamples, writeTestedBlocks } from './api-examples.ts';
 
 /** An export, or a method of one. */
 export interface Declared {

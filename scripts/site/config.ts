@@ -1,10 +1,10 @@
 /** The configuration of VitePress. */
 import { readFileSync } from 'node:fs';
 import type { DefaultTheme, UserConfig } from 'vitepress';
-import { findUnsearchedPages, readContents } from './contents.js';
-import { markdown } from './markdown.js';
-import { toPagePath } from './pages.js';
-import { miniSearch } from './search.js';
+import { findUnsearchedPages, readContents } from './contents.ts';
+import { markdown } from './markdown.ts';
+import { toPagePath } from './pages.ts';
+import { miniSearch } from './search.ts';
 
 const contents = readContents(readFileSync('docs/README.md', 'utf8'));
 const aboutPages = new Map(contents.flatMap(({ pages }) => pages.map(({ path, about }) => [toPagePath(path), about])));

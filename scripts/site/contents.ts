@@ -1,7 +1,7 @@
 /** docs/README.md is the one list of the pages. The sidebar and llms.txt follow from it. */
 import { posix } from 'node:path';
-import { apiTopics, topicToPath } from './api-topics.js';
-import { toPagePath } from './pages.js';
+import { apiTopics, topicToPath } from './api-topics.ts';
+import { toPagePath } from './pages.ts';
 
 /** One item of the list. */
 export interface ListedPage {

@@ -1,5 +1,5 @@
 import type { MarkdownOptions } from 'vitepress';
-import { headingToAnchor } from '../../test/docs/links.js';
+import { headingToAnchor } from '../../test/docs/links.ts';
 
 /** Makes VitePress read a page as GitHub does. It would take `<name>` for a component, `{{ }}` for a template and `{id}` for an attribute. */
 export const markdown: MarkdownOptions = {

@@ -60,8 +60,7 @@ const ownPaths: readonly (readonly [test: RegExp, paths: readonly string[]])[] =
 /** Whether a change touches what a test with a third-party program is about: its own code, its helpers, or a page that it runs. */
 export function isServerTestAffected(path: string, text: string, changed: readonly string[]): boolean {
   const own = ownPaths.flatMap(([test, paths]) => (test.test(path) ? paths : []));
-  const isHelper = (one: string): boolean =>
-    one.startsWith('test/servers/') && text.includes(posix.basename(one).replace(/\.ts$/, '.js'));
+  const isHelper = (one: string): boolean => one.startsWith('test/servers/') && text.includes(posix.basename(one));
   return changed.some(
     (one) =>
       one === path ||

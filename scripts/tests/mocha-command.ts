@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os';
 import { basename, dirname } from 'node:path/posix';
-import { simulationFlags, thriftyFlags } from './engine-flags.js';
-import { isParallel, slowMarker, type TestSet } from './sets.js';
+import { simulationFlags, thriftyFlags } from './engine-flags.ts';
+import { isParallel, slowMarker, type TestSet } from './sets.ts';
 
 /** Each worker loads the source once more, so more of them save nothing. */
 const workersMax = 8;

@@ -1,7 +1,7 @@
 /** `npm run test:set -- SET [FLAGS OF MOCHA]` runs one set of tests, or several: `servers,downloads`. The fast ones run on all cores. */
 import { spawnSync } from 'node:child_process';
-import { mochaCommand } from './mocha-command.js';
-import { filesOfSet, testSets } from './sets.js';
+import { mochaCommand } from './mocha-command.ts';
+import { filesOfSet, testSets } from './sets.ts';
 
 const [names = '', ...flags] = process.argv.slice(2);
 const sets = names.split(',').map((name) => {

@@ -44,7 +44,7 @@ export function isParallel(set: TestSet): boolean {
 }
 
 /** The imports with which a test of servers fetches something, and the variable that names a server outside. */
-const downloading = /\/(?:java|user-folder|rocketmq\/stand-in)\.js';|SCALEBUS_ROCKETMQ/;
+const downloading = /\/(?:java|user-folder|rocketmq\/stand-in)\.ts';|SCALEBUS_ROCKETMQ/;
 
 /** The set of a file's tests, apart from those with the marker. The path begins with `test/`. */
 export function setOfFile(path: string, text: string): TestSet {

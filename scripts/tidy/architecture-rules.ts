@@ -1,6 +1,6 @@
 /** The rules about the tree as a whole: its folders, the page that documents them, and the permits of modules.ts. */
-import { folders, permits } from './modules.js';
-import type { Source } from './source.js';
+import { folders, permits } from './modules.ts';
+import type { Source } from './source.ts';
 
 /** The diagram of the page has all folders in their order, and each folder and file that the page names exists. */
 export function architectureRule(page: string, paths: readonly string[]): readonly string[] {

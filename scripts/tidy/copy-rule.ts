@@ -1,6 +1,6 @@
 /** Finds code that does by hand what `src/base` offers once. It knows only forms that cannot mean anything else. */
 import ts from 'typescript';
-import { lineOf, type Source, visit } from './source.js';
+import { lineOf, type Source, visit } from './source.ts';
 
 interface Copy {
   readonly is: (node: ts.Node) => boolean;

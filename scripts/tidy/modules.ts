@@ -128,7 +128,7 @@ export function folderOf(path: string): string | undefined {
 /** The list imports each feature under its name, and is read as text so that the rules load no code of the product. */
 function readFeatureFolders(): readonly string[] {
   const text = readFileSync(new URL('../../src/node/features.ts', import.meta.url), 'utf8');
-  const imports = text.matchAll(/import \{ (\w+) \} from '\.\.\/((?:state|features)\/[\w-]+)\/feature\.js'/g);
+  const imports = text.matchAll(/import \{ (\w+) \} from '\.\.\/((?:state|features)\/[\w-]+)\/feature\.ts'/g);
   const byName = new Map(Array.from(imports, ([, name = '', folder = '']) => [name, folder]));
   const [, list = ''] = /export const features\b[^=]*= \[([^\]]*)\]/.exec(text) ?? [];
   return (list.match(/\w+/g) ?? []).flatMap((name) => byName.get(name) ?? []);

@@ -3,10 +3,10 @@
  * line for each violation; an empty list means that the rule holds.
  */
 import ts from 'typescript';
-import { surfaceText } from '../api-surface.js';
-import { featureFolders, folderOf, folders, loadsModules, mayNameBuffer, permits, realTime } from './modules.js';
-import { copyRule } from './copy-rule.js';
-import { importedPath, importedPaths, lineOf, type Source, visit } from './source.js';
+import { surfaceText } from '../api-surface.ts';
+import { featureFolders, folderOf, folders, loadsModules, mayNameBuffer, permits, realTime } from './modules.ts';
+import { copyRule } from './copy-rule.ts';
+import { importedPath, importedPaths, lineOf, type Source, visit } from './source.ts';
 
 /** A rule that looks at one file. */
 export type FileRule = (source: Source) => readonly string[];
@@ -62,8 +62,7 @@ export const packageRule: FileRule = ({ path, uses }) =>
 
 /** No file imports itself through others, type imports included. */
 export function cycleRule(sources: readonly Source[]): readonly string[] {
-  // An import does not say whether its file is a `.tsx`.
-  const imports = new Map(sources.map((source) => [source.path.replace(/\.tsx$/, '.ts'), importedPaths(source)]));
+  const imports = new Map(sources.map((source) => [source.path, importedPaths(source)]));
   const done = new Set<string>();
   const wrong: string[] = [];
   const follow = (path: string, trail: readonly string[]): void => {

@@ -60,7 +60,7 @@ export function importedPaths(source: Source): readonly string[] {
 
 /** Resolves a relative import; the result may lie outside `src`. */
 export function importedPath(from: string, name: string): string {
-  return posix.normalize(posix.join(posix.dirname(from), name)).replace(/\.js$/, '.ts');
+  return posix.normalize(posix.join(posix.dirname(from), name));
 }
 
 /** Calls back for `node` and every node below it. Of the keywords, only types and modifiers are nodes. */

@@ -1,6 +1,6 @@
-import { ClusterError } from './errors.js';
-import type { Unlisten } from './listeners.js';
-import { type Live, LiveList } from './collections/live-list.js';
+import { ClusterError } from './errors.ts';
+import type { Unlisten } from './listeners.ts';
+import { type Live, LiveList } from './collections/live-list.ts';
 
 /** The part of an AbortSignal that this module needs; the type itself is not part of the language. */
 export interface AbortSource {

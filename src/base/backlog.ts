@@ -1,4 +1,4 @@
-import { ClusterError } from './errors.js';
+import { ClusterError } from './errors.ts';
 
 /**
  * Limits the total size of the pending work of each owner, such as an account or a tenant, so that one of them cannot

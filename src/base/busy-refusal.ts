@@ -3,7 +3,7 @@
  * of evaluation steps. It is defined apart from that budget, so that code can recognize the error without loading the
  * expression language.
  */
-import { ClusterError } from './errors.js';
+import { ClusterError } from './errors.ts';
 
 const busyMessage = 'the rules of the tenant are busy';
 

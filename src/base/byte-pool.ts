@@ -1,4 +1,4 @@
-import { ByteWriter } from './bytes.js';
+import { ByteWriter } from './bytes.ts';
 
 /**
  * An arena for short-lived messages. Many share one buffer, because allocating a buffer costs more than writing a small

@@ -1,4 +1,4 @@
-import { sliceToText, textInto } from './text.js';
+import { sliceToText, textInto } from './text.ts';
 
 /**
  * Largest buffer that code may retain for reuse. Otherwise a connection that is idle for days after one large value

@@ -1,4 +1,4 @@
-import { Listeners, type Unlisten } from './listeners.js';
+import { Listeners, type Unlisten } from './listeners.ts';
 
 /**
  * Signals that work is cancelled. Pure modules use it in place of an AbortSignal, which is not part of the language.

@@ -1,5 +1,5 @@
-import { CancelSource, type CancelToken } from './cancel.js';
-import { ignoreRejection } from './release-source.js';
+import { CancelSource, type CancelToken } from './cancel.ts';
+import { ignoreRejection } from './release-source.ts';
 
 interface Observer {
   next(item: unknown): void;

@@ -7,8 +7,8 @@
  * Jest test calls. Codecs know only the classes of this realm, so `toDataOfThisRealm` copies such objects first. With a
  * `Replacer`, that copy also converts class instances to data.
  */
-import { isNumberList } from './collections/number-list.js';
-import { errorText } from './errors.js';
+import { isNumberList } from './collections/number-list.ts';
+import { errorText } from './errors.ts';
 
 /** Deepest nesting of a value: far above real events, far below the limit of recursion. */
 export const dataDepthMax = 64;

@@ -7,10 +7,10 @@ import {
   mayHaveRun,
   readField,
   withoutCode,
-} from './errors.js';
-import { addMarks, type ErrorMarks, marksOf, readMarks } from './error-marks.js';
-import { stringify } from './plain-json.js';
-import { bytesToText, textToBytes } from './text.js';
+} from './errors.ts';
+import { addMarks, type ErrorMarks, marksOf, readMarks } from './error-marks.ts';
+import { stringify } from './plain-json.ts';
+import { bytesToText, textToBytes } from './text.ts';
 
 /**
  * Errors on the wire: JSON in the data of an RSocket ERROR frame, readable by any client.

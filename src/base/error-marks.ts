@@ -1,4 +1,4 @@
-import { ClusterError, readField } from './errors.js';
+import { ClusterError, readField } from './errors.ts';
 
 /**
  * What the nodes along a chain of calls have learned about an error. The marks travel with the error, and leave its

@@ -1,4 +1,4 @@
-import { errorText, readField } from './errors.js';
+import { errorText, readField } from './errors.ts';
 
 /** An error as plain data, which can be stored or sent. Long strings and chains of causes are truncated. */
 export interface ErrorRecord {

@@ -1,4 +1,4 @@
-import type { LogFields } from './logger.js';
+import type { LogFields } from './logger.ts';
 
 /**
  * A key among the fields of a log line. It is a symbol, so that it cannot collide with a field, and survives a spread.

@@ -1,4 +1,4 @@
-import { isErrorCode, mayHaveRun, readField } from './errors.js';
+import { isErrorCode, mayHaveRun, readField } from './errors.ts';
 
 /**
  * How a failure may be retried:

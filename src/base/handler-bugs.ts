@@ -3,11 +3,11 @@
  * with its stack in the field `handlerStack`, so that the developer can find it. A `ClusterError` is a deliberate
  * result. One bug can occur for every event, so `StackLimit` keeps it from flooding the log.
  */
-import type { Clock } from './clock.js';
-import { errorText, errorToLogText, isError, readField } from './errors.js';
-import { escapeControls } from './log-text.js';
-import { createLogger, type LogFields, type Logger } from './logger.js';
-import { KeyLimit, WindowLimit } from './time/rate-limit.js';
+import type { Clock } from './clock.ts';
+import { errorText, errorToLogText, isError, readField } from './errors.ts';
+import { escapeControls } from './log-text.ts';
+import { createLogger, type LogFields, type Logger } from './logger.ts';
+import { KeyLimit, WindowLimit } from './time/rate-limit.ts';
 
 const bugMessage = 'a handler threw: correct it, or throw a ClusterError if the error is its response';
 const periodMs = 60_000;

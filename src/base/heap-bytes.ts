@@ -6,8 +6,8 @@
  * owns, which may change, contain cycles or have getters. The literal numbers in both approximate V8's sizes in bytes:
  * an overhead per object, field or string, 8 per reference, and 2 per character.
  */
-import { isNumberList } from './collections/number-list.js';
-import { isMap, isPlainObject, isSet } from './data.js';
+import { isNumberList } from './collections/number-list.ts';
+import { isMap, isPlainObject, isSet } from './data.ts';
 
 /** Cache of the sizes of large values. One event is passed to many rules, which would otherwise each traverse it. */
 const sizeCache = new WeakMap<object, number>();

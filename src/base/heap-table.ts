@@ -7,7 +7,7 @@
  * file. It starts with the _owners_ that hold the most memory. An owner is the login of a client, or its tenant. See
  * docs/internals/budgets.md.
  */
-import { payloadBytesMax } from './limits.js';
+import { payloadBytesMax } from './limits.ts';
 
 /**
  * One row of `heapTable`. Its limit is `share` times the heap limit, clamped between `bytesMin` and `bytesMax`. The

@@ -1,6 +1,6 @@
-import { isServerError } from './error-marks.js';
-import { ClusterError, type ErrorCode } from './errors.js';
-import { isTransient } from './failures.js';
+import { isServerError } from './error-marks.ts';
+import { ClusterError, type ErrorCode } from './errors.ts';
+import { isTransient } from './failures.ts';
 
 /** The HTTP status of each error code. Codes that are not listed are server errors (500). */
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {

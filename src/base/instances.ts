@@ -1,5 +1,5 @@
 /** Converts instances of classes to data by the rules of `JSON.stringify`. */
-import { isPlainObject, notData } from './data.js';
+import { isPlainObject, notData } from './data.ts';
 
 /** The built-in classes that are data, in any realm. */
 const dataTags: ReadonlySet<string> = new Set(['Map', 'Set', 'Date', 'ArrayBuffer']);

@@ -1,4 +1,4 @@
-import { findAddress } from './address.js';
+import { findAddress } from './address.ts';
 
 /** Addresses with the same first bits. IPv4 addresses count as IPv6 addresses in `::ffff:0:0/96`. */
 export interface IpRange {

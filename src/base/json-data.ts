@@ -1,5 +1,5 @@
-import { isNumberList } from './collections/number-list.js';
-import { dataDepthMax, type DataError, isDate, isPlainObject } from './data.js';
+import { isNumberList } from './collections/number-list.ts';
+import { dataDepthMax, type DataError, isDate, isPlainObject } from './data.ts';
 
 /**
  * Finds the first part of a value that JSON would change or lose, such as a Map, bytes or NaN. Properties that are

@@ -2,7 +2,7 @@
  * Estimates from its source how much heap JSON would take once it is parsed, so that untrusted input can be refused
  * before `JSON.parse` exhausts the memory.
  */
-import { finishNow, type Sliced } from './time/slices.js';
+import { finishNow, type Sliced } from './time/slices.ts';
 
 /**
  * True if parsing this JSON would take far more memory than the string. An object or array costs about 64 bytes, but

@@ -1,6 +1,6 @@
-import { WindowLimit } from './time/rate-limit.js';
-import type { Clock } from './clock.js';
-import type { LogFields, Logger } from './logger.js';
+import { WindowLimit } from './time/rate-limit.ts';
+import type { Clock } from './clock.ts';
+import type { LogFields, Logger } from './logger.ts';
 
 /**
  * Logs at most `linesMax` lines a minute, so that clients cannot flood the log. The next line reports the number of

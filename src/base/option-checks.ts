@@ -1,4 +1,4 @@
-import { ClusterError } from './errors.js';
+import { ClusterError } from './errors.ts';
 
 /**
  * Run-time validation of options. Types do not exist at run time, so without these checks a misspelt option would

@@ -1,8 +1,8 @@
 /**
  * Maps keys to the partitions of a stream. Stored records rely on these functions, so their results MUST never change.
  */
-import { hashPart, hashText } from './hash.js';
-import { segmentToText } from './topic.js';
+import { hashPart, hashText } from './hash.ts';
+import { segmentToText } from './topic.ts';
 
 /** Maximum number of partitions of a stream. Each one costs its own files and its own messages between nodes. */
 export const partitionsMax = 64;

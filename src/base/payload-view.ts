@@ -1,4 +1,4 @@
-import { emptyBytes, retainedBytesMax } from './bytes.js';
+import { emptyBytes, retainedBytesMax } from './bytes.ts';
 
 /**
  * A zero-copy view of a received payload, as offsets into the received bytes. A link reuses one view for all frames, so

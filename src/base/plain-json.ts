@@ -2,7 +2,7 @@
  * Writes a user's values as JSON. A program can register a class with an `encode` function that converts its instances
  * to data, and these functions apply it too, so that JSON does not reveal fields that it omits.
  */
-import { bytesToBase64 } from './base64.js';
+import { bytesToBase64 } from './base64.ts';
 
 type Encode = (instance: object) => unknown;
 

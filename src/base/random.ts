@@ -1,4 +1,4 @@
-import { must } from './assert.js';
+import { must } from './assert.ts';
 
 /**
  * The only source of random numbers. The same seed gives the same sequence on every machine. Not for secrets: see

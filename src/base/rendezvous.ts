@@ -1,4 +1,4 @@
-import { addHash, hashText } from './hash.js';
+import { addHash, hashText } from './hash.ts';
 
 /**
  * Rendezvous hashing (Thaler and Ravishankar, 1998): each key goes to the candidate with the largest hash(key,

@@ -1,4 +1,4 @@
-import type { ByteReader } from './bytes.js';
+import type { ByteReader } from './bytes.ts';
 
 /**
  * Reads a string that is usually the same as the previous one, such as a method name. A repeated short ASCII string is

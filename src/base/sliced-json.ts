@@ -2,9 +2,9 @@
  * Parses and checks large JSON without blocking the event loop. The `…InSlices` functions are generators that yield
  * after a short stretch of work (a slice), so that their caller can let other events run before it resumes them.
  */
-import { dataDepthMax, type DataError } from './data.js';
-import { hasLargeNumber, isLongInteger } from './parse-json.js';
-import { countSteps, type IsFull, type Sliced } from './time/slices.js';
+import { dataDepthMax, type DataError } from './data.ts';
+import { hasLargeNumber, isLongInteger } from './parse-json.ts';
+import { countSteps, type IsFull, type Sliced } from './time/slices.ts';
 
 /** An array or object whose closing bracket has not been reached yet. */
 interface OpenContainer {

@@ -1,7 +1,7 @@
-import { ClusterError } from './errors.js';
-import { findJsonError } from './json-data.js';
-import { describeGiven } from './option-checks.js';
-import { isWellFormed, utf8Length } from './text.js';
+import { ClusterError } from './errors.ts';
+import { findJsonError } from './json-data.ts';
+import { describeGiven } from './option-checks.ts';
+import { isWellFormed, utf8Length } from './text.ts';
 
 /**
  * Throws `invalid-value` unless a user's name or key is a well-formed string of 1 to `bytesMax` bytes, which survives

@@ -1,6 +1,6 @@
-import { ClusterError } from './errors.js';
-import { topicAlternativesMax, topicDoubleStarsMax, topicLengthMax, topicSegmentsMax } from './limits.js';
-import { describeGiven } from './option-checks.js';
+import { ClusterError } from './errors.ts';
+import { topicAlternativesMax, topicDoubleStarsMax, topicLengthMax, topicSegmentsMax } from './limits.ts';
+import { describeGiven } from './option-checks.ts';
 
 /**
  * Topic syntax. A topic is a path, such as `/device/boiler/7/temperature`. In a pattern a whole segment may also be `*`

@@ -3,7 +3,7 @@
  * example, `{ ENERGY: { Power: 5 } }` has the leaf `ENERGY.Power`. This lets a partial report update single leaves, and
  * lets a flat format store each leaf as a field.
  */
-import { isPlainObject } from './data.js';
+import { isPlainObject } from './data.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,6 +1,6 @@
-import { KeyLimit } from './time/rate-limit.js';
-import type { Clock } from './clock.js';
-import type { LogFields, Logger } from './logger.js';
+import { KeyLimit } from './time/rate-limit.ts';
+import type { Clock } from './clock.ts';
+import type { LogFields, Logger } from './logger.ts';
 
 /**
  * Logs problems that a person must fix, at the level `warn`. Many repeat with each attempt, so each message is logged

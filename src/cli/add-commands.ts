@@ -4,22 +4,22 @@
  * its built-in service. Flags are declared as fields, which also validate their values.
  */
 import { type Command as Parser, Option } from 'commander';
-import { defaultPort } from '../cluster/membership/node-profiles.js';
-import { expectedOf } from '../config/field-errors.js';
-import { type Field, formOf, type ResolvedShape, type Shape } from '../config/field.js';
-import { duration, fields } from '../config/kinds.js';
-import { read } from '../config/read.js';
-import { readVariable } from '../config/settings.js';
-import { must } from '../base/assert.js';
-import { ClusterError, errorText, withoutCode } from '../base/errors.js';
-import { toJson } from '../base/plain-json.js';
-import { type Command, type CommandGroup, defineCommand, type CommandRuntime } from '../host/commands/command.js';
-import { flag, json } from '../host/operations/inputs.js';
-import type { FeatureEntry, Operation, PlainCommand } from '../host/operations/operation.js';
-import { loadOperations } from '../node/all-operations.js';
-import { type CommandContext, createCommandRuntime } from './command-work.js';
-import { commandSections, sortIntoSections } from './help-sections.js';
-import { ownCommands } from './own-commands.js';
+import { defaultPort } from '../cluster/membership/node-profiles.ts';
+import { expectedOf } from '../config/field-errors.ts';
+import { type Field, formOf, type ResolvedShape, type Shape } from '../config/field.ts';
+import { duration, fields } from '../config/kinds.ts';
+import { read } from '../config/read.ts';
+import { readVariable } from '../config/settings.ts';
+import { must } from '../base/assert.ts';
+import { ClusterError, errorText, withoutCode } from '../base/errors.ts';
+import { toJson } from '../base/plain-json.ts';
+import { type Command, type CommandGroup, defineCommand, type CommandRuntime } from '../host/commands/command.ts';
+import { flag, json } from '../host/operations/inputs.ts';
+import type { FeatureEntry, Operation, PlainCommand } from '../host/operations/operation.ts';
+import { loadOperations } from '../node/all-operations.ts';
+import { type CommandContext, createCommandRuntime } from './command-work.ts';
+import { commandSections, sortIntoSections } from './help-sections.ts';
+import { ownCommands } from './own-commands.ts';
 
 /** The flags of every command that connects to a node. */
 export const commonFlags = {

@@ -1,26 +1,26 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { findYamlWarnings } from '../config/yaml-warnings.js';
-import { formOf } from '../config/field.js';
-import { isRecord } from '../config/field-errors.js';
-import { findField } from '../config/read.js';
-import { dummyVariableValue } from '../config/read-leaf.js';
-import { decodeTextFile } from '../config/text-file.js';
-import { parseYaml } from '../config/yaml.js';
-import { ClusterError, errorText, readField, withoutCode } from '../base/errors.js';
-import { isModuleName } from '../features/devices/api/document-protocol.js';
-import { loadDeviceProtocol } from '../features/devices/products/load-protocol.js';
-import { readProductFiles } from '../features/devices/products/product-files.js';
-import { checkRules } from '../features/rules/node-rules.js';
-import { isPem, pemFields } from '../io/tls/tls-options.js';
-import { createNode } from '../node/create-node.js';
-import { locateError, openDocument } from '../state/resources/api/open-document.js';
-import { readResourceFiles } from '../state/resources/api/resource-files.js';
-import { toFileErrors, readSources } from '../state/resources/read-sources.js';
-import { kindOf } from '../state/resources/stored-resource.js';
-import { type FileType, loadDocumentKinds, plainFiles } from './file-schemas.js';
-import type { NodeExtensions } from './load-extensions.js';
-import { checkNodeConfig, type NodeConfig } from './node-config.js';
+import { findYamlWarnings } from '../config/yaml-warnings.ts';
+import { formOf } from '../config/field.ts';
+import { isRecord } from '../config/field-errors.ts';
+import { findField } from '../config/read.ts';
+import { dummyVariableValue } from '../config/read-leaf.ts';
+import { decodeTextFile } from '../config/text-file.ts';
+import { parseYaml } from '../config/yaml.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../base/errors.ts';
+import { isModuleName } from '../features/devices/api/document-protocol.ts';
+import { loadDeviceProtocol } from '../features/devices/products/load-protocol.ts';
+import { readProductFiles } from '../features/devices/products/product-files.ts';
+import { checkRules } from '../features/rules/node-rules.ts';
+import { isPem, pemFields } from '../io/tls/tls-options.ts';
+import { createNode } from '../node/create-node.ts';
+import { locateError, openDocument } from '../state/resources/api/open-document.ts';
+import { readResourceFiles } from '../state/resources/api/resource-files.ts';
+import { toFileErrors, readSources } from '../state/resources/read-sources.ts';
+import { kindOf } from '../state/resources/stored-resource.ts';
+import { type FileType, loadDocumentKinds, plainFiles } from './file-schemas.ts';
+import type { NodeExtensions } from './load-extensions.ts';
+import { checkNodeConfig, type NodeConfig } from './node-config.ts';
 
 /** The result of checking one file. */
 export interface FileReport {

@@ -1,27 +1,27 @@
-import { defaultPort } from '../cluster/membership/node-profiles.js';
-import { readVariable } from '../config/settings.js';
-import { addressToText, findAddress } from '../base/address.js';
-import { ClusterError } from '../base/errors.js';
-import { waitMaxMs } from '../base/limits.js';
-import { toJson } from '../base/plain-json.js';
-import { every } from '../base/time/every.js';
-import { sleep } from '../base/time/waiting.js';
+import { defaultPort } from '../cluster/membership/node-profiles.ts';
+import { readVariable } from '../config/settings.ts';
+import { addressToText, findAddress } from '../base/address.ts';
+import { ClusterError } from '../base/errors.ts';
+import { waitMaxMs } from '../base/limits.ts';
+import { toJson } from '../base/plain-json.ts';
+import { every } from '../base/time/every.ts';
+import { sleep } from '../base/time/waiting.ts';
 import type {
   CommandCallOptions,
   GuestCommandRuntime,
   NodeCommandRuntime,
   CommandRuntime,
-} from '../host/commands/command.js';
-import type { GuestNode } from '../host/commands/guest-node.js';
-import type { Terminal } from '../host/commands/terminal.js';
-import { textToValue } from '../host/commands/text-to-value.js';
-import type { BuiltInService, Wire } from '../host/operations/wire.js';
-import { withProcessKeptAlive, NodeClock } from '../io/nodejs/node-clock.js';
-import { readProcessUser } from '../io/nodejs/process-info.js';
-import type { GuestOptions } from '../node/guests/connect-guest.js';
-import { openClient } from './login/console-client.js';
-import { findLogin } from './login/saved-login.js';
-import { findGuestSecurity } from './node-config.js';
+} from '../host/commands/command.ts';
+import type { GuestNode } from '../host/commands/guest-node.ts';
+import type { Terminal } from '../host/commands/terminal.ts';
+import { textToValue } from '../host/commands/text-to-value.ts';
+import type { BuiltInService, Wire } from '../host/operations/wire.ts';
+import { withProcessKeptAlive, NodeClock } from '../io/nodejs/node-clock.ts';
+import { readProcessUser } from '../io/nodejs/process-info.ts';
+import type { GuestOptions } from '../node/guests/connect-guest.ts';
+import { openClient } from './login/console-client.ts';
+import { findLogin } from './login/saved-login.ts';
+import { findGuestSecurity } from './node-config.ts';
 
 /** The dependencies of the command line, which tests replace. */
 export interface CommandContext {
@@ -91,7 +91,7 @@ export function createCommandRuntime(
             ...findGuestSecurity(terminal.env),
             ...keyOf(key, keyName),
           })
-        : (await import('./login/console-guest.js')).connectConsole(login, { env: terminal.env, signal }, timeoutMs));
+        : (await import('./login/console-guest.ts')).connectConsole(login, { env: terminal.env, signal }, timeoutMs));
       // An interrupt closes the link, which ends a call that still waits.
       const disconnect = (): void => void guest.stop();
       signal.addEventListener('abort', disconnect, { once: true });

@@ -1,17 +1,17 @@
 import { Command, CommanderError } from 'commander';
-import { ClusterError } from '../base/errors.js';
-import { findSettings, type Flags, isRepeated } from '../config/settings.js';
-import { configFields, flagFields } from './config-fields.js';
-import { toJson } from '../base/plain-json.js';
-import { packageVersion } from '../base/version.js';
-import { CommandFailure, exitCodeOf, exitCodes } from '../host/commands/exit-code.js';
-import type { Terminal } from '../host/commands/terminal.js';
-import { isSupervised } from '../io/transport/socket-listening.js';
-import { connectGuest } from '../node/guests/connect-guest.js';
-import type { CommandContext } from './command-work.js';
-import { nodeFlagSections, sortIntoSections } from './help-sections.js';
-import { runNode } from './node-command.js';
-import { type NodeConfig, resolveNodeConfig } from './node-config.js';
+import { ClusterError } from '../base/errors.ts';
+import { findSettings, type Flags, isRepeated } from '../config/settings.ts';
+import { configFields, flagFields } from './config-fields.ts';
+import { toJson } from '../base/plain-json.ts';
+import { packageVersion } from '../base/version.ts';
+import { CommandFailure, exitCodeOf, exitCodes } from '../host/commands/exit-code.ts';
+import type { Terminal } from '../host/commands/terminal.ts';
+import { isSupervised } from '../io/transport/socket-listening.ts';
+import { connectGuest } from '../node/guests/connect-guest.ts';
+import type { CommandContext } from './command-work.ts';
+import { nodeFlagSections, sortIntoSections } from './help-sections.ts';
+import { runNode } from './node-command.ts';
+import { type NodeConfig, resolveNodeConfig } from './node-config.ts';
 
 /** The command line: takes arguments and returns the exit code. */
 export interface Program {
@@ -105,7 +105,7 @@ function withoutValues(text: string): string {
 let loadedCommands: ReturnType<typeof loadCommandAdder> | undefined;
 
 async function loadCommandAdder(): Promise<(program: Command, context: CommandContext) => void> {
-  const { addCommands, loadCommands } = await import('./add-commands.js');
+  const { addCommands, loadCommands } = await import('./add-commands.ts');
   const entries = await loadCommands();
   return (program, context) => addCommands(program, entries, context);
 }
@@ -155,7 +155,7 @@ async function runAsSupervised(flags: Flags, terminal: Terminal): Promise<void> 
     const config = resolveNodeConfig(flags, terminal.env);
     await runNode(config, terminal, printsJson(flags, config));
   } catch (error) {
-    await (await import('../node/processes/supervised-process.js')).exitWithFailure(error);
+    await (await import('../node/processes/supervised-process.ts')).exitWithFailure(error);
   }
 }
 

@@ -3,8 +3,8 @@
  * options that are not plain data in a program. Each declaration gives the type, flag, environment variable and help
  * text (`about`). `having` adds such traits to an existing field, and `converted` transforms the parsed value.
  */
-import { keyField } from '../cluster/access/node-key.js';
-import { lan, local, wan } from '../cluster/membership/node-profiles.js';
+import { keyField } from '../cluster/access/node-key.ts';
+import { lan, local, wan } from '../cluster/membership/node-profiles.ts';
 import {
   address,
   boolean,
@@ -20,17 +20,17 @@ import {
   pem,
   secret,
   text,
-} from '../config/kinds.js';
-import { findFileName } from '../config/read-leaf.js';
-import { toFileShape } from '../config/settings.js';
-import { textToBytes } from '../base/text.js';
-import { oidcFields } from '../console/access/oidc-options.js';
-import { consoleFields, originField } from '../console/console-options.js';
-import { mqttBrokerFields } from '../features/broker/options.js';
-import { proxiesField } from '../io/transport/proxies-field.js';
-import { nodeFields } from '../node/options/node-fields.js';
-import { registryFields, configVoters } from '../state/registry/options.js';
-import { withoutOtherStores } from '../state/registry/store-options.js';
+} from '../config/kinds.ts';
+import { findFileName } from '../config/read-leaf.ts';
+import { toFileShape } from '../config/settings.ts';
+import { textToBytes } from '../base/text.ts';
+import { oidcFields } from '../console/access/oidc-options.ts';
+import { consoleFields, originField } from '../console/console-options.ts';
+import { mqttBrokerFields } from '../features/broker/options.ts';
+import { proxiesField } from '../io/transport/proxies-field.ts';
+import { nodeFields } from '../node/options/node-fields.ts';
+import { registryFields, configVoters } from '../state/registry/options.ts';
+import { withoutOtherStores } from '../state/registry/store-options.ts';
 
 /** The options of the command itself. */
 export const commandFields = fields({

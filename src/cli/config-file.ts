@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { isRecord } from '../config/field-errors.js';
-import type { Variables } from '../config/field.js';
-import { findField, read } from '../config/read.js';
-import { decodeTextFile } from '../config/text-file.js';
-import { parseYaml, type LocatedError, type YamlDocument } from '../config/yaml.js';
-import { ClusterError, errorText } from '../base/errors.js';
-import { configFileFields } from './config-fields.js';
+import { isRecord } from '../config/field-errors.ts';
+import type { Variables } from '../config/field.ts';
+import { findField, read } from '../config/read.ts';
+import { decodeTextFile } from '../config/text-file.ts';
+import { parseYaml, type LocatedError, type YamlDocument } from '../config/yaml.ts';
+import { ClusterError, errorText } from '../base/errors.ts';
+import { configFileFields } from './config-fields.ts';
 
 export interface ConfigReading {
   /** The variables that secrets may refer to. If undefined, the file is only validated. */

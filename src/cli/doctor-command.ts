@@ -1,31 +1,31 @@
 import pc from 'picocolors';
-import { withoutUndefined } from '../base/option-checks.js';
-import { toJson } from '../base/plain-json.js';
-import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
-import { connectGuest } from '../node/guests/connect-guest.js';
-import { withProcessKeptAlive, NodeClock } from '../io/nodejs/node-clock.js';
-import { createNodeEnvironment, createOptionSources } from '../node/node-environment.js';
-import { failure, type Finding } from '../host/operations-service/finding.js';
-import { checkDataDirectory, judgeMachine, readMachineInfo } from '../host/operations-service/machine-checks.js';
+import { withoutUndefined } from '../base/option-checks.ts';
+import { toJson } from '../base/plain-json.ts';
+import { resolveBrokerSettings } from '../features/broker/broker-settings.ts';
+import { connectGuest } from '../node/guests/connect-guest.ts';
+import { withProcessKeptAlive, NodeClock } from '../io/nodejs/node-clock.ts';
+import { createNodeEnvironment, createOptionSources } from '../node/node-environment.ts';
+import { failure, type Finding } from '../host/operations-service/finding.ts';
+import { checkDataDirectory, judgeMachine, readMachineInfo } from '../host/operations-service/machine-checks.ts';
 import {
   checkAdvertised,
   checkPort,
   checkSeeds,
   findRunningNode,
   type NetworkDeps,
-} from '../features/operations/network-checks.js';
-import { compareVersions, describeVersion, versionsCheck } from '../host/operations-service/version-checks.js';
-import type { ServiceInstance } from '../cluster/rpc/api.js';
-import { nodeServiceName } from '../host/node-version.js';
-import { resolveNodeOptions } from '../node/options/node-options.js';
-import { countProcesses } from '../node/processes/supervise.js';
-import { type Flags, readVariable } from '../config/settings.js';
-import { type Address, addressToText, findAddress } from '../base/address.js';
-import { readProcessInfo } from '../io/nodejs/process-info.js';
-import { openClient } from './login/console-client.js';
-import { findLogin, type Login } from './login/saved-login.js';
-import { type NodeConfig, resolveNodeConfig } from './node-config.js';
-import type { Terminal } from '../host/commands/terminal.js';
+} from '../features/operations/network-checks.ts';
+import { compareVersions, describeVersion, versionsCheck } from '../host/operations-service/version-checks.ts';
+import type { ServiceInstance } from '../cluster/rpc/api.ts';
+import { nodeServiceName } from '../host/node-version.ts';
+import { resolveNodeOptions } from '../node/options/node-options.ts';
+import { countProcesses } from '../node/processes/supervise.ts';
+import { type Flags, readVariable } from '../config/settings.ts';
+import { type Address, addressToText, findAddress } from '../base/address.ts';
+import { readProcessInfo } from '../io/nodejs/process-info.ts';
+import { openClient } from './login/console-client.ts';
+import { findLogin, type Login } from './login/saved-login.ts';
+import { type NodeConfig, resolveNodeConfig } from './node-config.ts';
+import type { Terminal } from '../host/commands/terminal.ts';
 
 const colors = { ok: pc.green, warning: pc.yellow, failed: pc.red } as const;
 

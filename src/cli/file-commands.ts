@@ -1,9 +1,9 @@
-import { choice, fields, list, path } from '../config/kinds.js';
-import { ClusterError } from '../base/errors.js';
-import { defineLocalCommand } from '../host/commands/command.js';
-import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
-import { json } from '../host/operations/inputs.js';
-import { loadExtensions } from './load-extensions.js';
+import { choice, fields, list, path } from '../config/kinds.ts';
+import { ClusterError } from '../base/errors.ts';
+import { defineLocalCommand } from '../host/commands/command.ts';
+import { CommandFailure, exitCodes } from '../host/commands/exit-code.ts';
+import { json } from '../host/operations/inputs.ts';
+import { loadExtensions } from './load-extensions.ts';
 
 const fileTypes = ['config', 'resources', 'rule', 'product', 'profile'] as const;
 
@@ -18,7 +18,7 @@ export const fileCommands = [
       if (type !== undefined && !fileTypes.some((known) => known === type)) {
         throw new ClusterError('invalid-options', `there is no schema ${type}; give one of ${fileTypes.join(', ')}`);
       }
-      const schemas = await (await import('./packed-schemas.js')).readPackedSchemas();
+      const schemas = await (await import('./packed-schemas.ts')).readPackedSchemas();
       for (const line of JSON.stringify(type === undefined ? schemas : schemas[type], undefined, 2).split('\n')) {
         terminal.line(line);
       }
@@ -38,7 +38,7 @@ export const fileCommands = [
     }),
     whyNoEndpoint: 'It needs no node.',
     run: async ({ print }, { files, as, load }) => {
-      const { checkFile } = await import('./check-files.js');
+      const { checkFile } = await import('./check-files.ts');
       const extensions = await loadExtensions(load);
       let hasErrors = false;
       for (const file of files) {

@@ -1,15 +1,15 @@
 /** The types of files that users write, with their field declarations. */
-import type { Field, Group } from '../config/field.js';
-import { fieldToSchema, type JsonSchema, selectedBy } from '../config/json-schema.js';
-import { choice, either, fields, list, map, name, text } from '../config/kinds.js';
-import type { DocumentKind } from '../host/resource-kind.js';
-import { features } from '../node/features.js';
-import { productFields } from '../features/devices/products/product-fields.js';
-import { profileFields } from '../features/devices/profiles/profile-fields.js';
-import { ruleFields } from '../features/rules/options.js';
-import { configFileFields } from './config-fields.js';
-import { documentKindsOf } from '../host/feature.js';
-import { tenantName } from '../base/tenant-names.js';
+import type { Field, Group } from '../config/field.ts';
+import { fieldToSchema, type JsonSchema, selectedBy } from '../config/json-schema.ts';
+import { choice, either, fields, list, map, name, text } from '../config/kinds.ts';
+import type { DocumentKind } from '../host/resource-kind.ts';
+import { features } from '../node/features.ts';
+import { productFields } from '../features/devices/products/product-fields.ts';
+import { profileFields } from '../features/devices/profiles/profile-fields.ts';
+import { ruleFields } from '../features/rules/options.ts';
+import { configFileFields } from './config-fields.ts';
+import { documentKindsOf } from '../host/feature.ts';
+import { tenantName } from '../base/tenant-names.ts';
 
 /** The file types other than resources. */
 export const plainFiles = {

@@ -1,10 +1,10 @@
-import { ClusterError } from '../base/errors.js';
-import { checkFunction, checkOptionNames } from '../base/option-checks.js';
-import { importModule, moduleError } from '../host/commands/import-module.js';
-import type { ClusterNode } from '../node/cluster-node.js';
-import type { NodeExtension } from '../node/node-extension.js';
-import type { DeviceProtocol } from '../features/devices/api/device.js';
-import type { RuleFunctions, RuleSteps } from '../features/rules/api.js';
+import { ClusterError } from '../base/errors.ts';
+import { checkFunction, checkOptionNames } from '../base/option-checks.ts';
+import { importModule, moduleError } from '../host/commands/import-module.ts';
+import type { ClusterNode } from '../node/cluster-node.ts';
+import type { NodeExtension } from '../node/node-extension.ts';
+import type { DeviceProtocol } from '../features/devices/api/device.ts';
+import type { RuleFunctions, RuleSteps } from '../features/rules/api.ts';
 
 /**
  * The merged exports of the JavaScript modules given with `--load`: custom steps and functions for rules, a device

@@ -1,9 +1,9 @@
 #!/usr/bin/env node
-import { exitCodes } from '../host/commands/exit-code.js';
-import { sizeHeap } from '../io/nodejs/size-heap.js';
-import { createProgram } from './commands.js';
-import { createProcessTerminal } from './process-terminal.js';
-import { isDevChild } from './project/dev-child.js';
+import { exitCodes } from '../host/commands/exit-code.ts';
+import { sizeHeap } from '../io/nodejs/size-heap.ts';
+import { createProgram } from './commands.ts';
+import { createProcessTerminal } from './process-terminal.ts';
+import { isDevChild } from './project/dev-child.ts';
 
 /** Makes V8 reserve less unused memory while a long-running node is idle. */
 if (process.argv[2] === 'node') sizeHeap();

@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
-import { ClusterError } from '../base/errors.js';
-import { withoutUndefined } from '../base/option-checks.js';
-import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
-import { findListenerAddress, listenerForms } from '../features/broker/listener-options.js';
-import type { Resolved } from '../config/field.js';
-import type { MqttBrokerOptions, MqttListener } from '../features/broker/options.js';
-import type { commandFields } from './config-fields.js';
+import { ClusterError } from '../base/errors.ts';
+import { withoutUndefined } from '../base/option-checks.ts';
+import { resolveBrokerSettings } from '../features/broker/broker-settings.ts';
+import { findListenerAddress, listenerForms } from '../features/broker/listener-options.ts';
+import type { Resolved } from '../config/field.ts';
+import type { MqttBrokerOptions, MqttListener } from '../features/broker/options.ts';
+import type { commandFields } from './config-fields.ts';
 
 /** The inputs of the broker's configuration besides the options of the command. */
 export interface MqttSources {

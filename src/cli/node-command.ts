@@ -1,29 +1,29 @@
-import { timeToText } from '../base/date-text.js';
-import { ClusterError, readField } from '../base/errors.js';
-import { escapeControls } from '../base/log-text.js';
-import type { Logger } from '../base/logger.js';
-import type { ClusterNode } from '../node/cluster-node.js';
-import { createNode } from '../node/create-node.js';
-import { readRegistryConfig } from '../state/registry/registry-config.js';
-import { createConsole } from '../console/create-console.js';
-import { createMqttBroker } from '../features/broker/mqtt-broker.js';
-import { checkRules, startRules } from '../features/rules/node-rules.js';
-import { loadProducts } from '../features/devices/products/load-products.js';
-import { loadProtocols } from '../features/devices/commands/load-protocols.js';
-import { wasDrained } from '../host/operations-service/drain.js';
-import type { NodeProgress } from '../node/processes/supervised-process.js';
-import { isSupervised } from '../io/transport/socket-listening.js';
-import { formatTags } from '../node/commands/members-table.js';
-import { loadExtensions, type NodeExtensions } from './load-extensions.js';
-import type { NodeConfig } from './node-config.js';
-import { terminalLogger } from './terminal-logger.js';
-import { toJson } from '../base/plain-json.js';
-import { type Terminal } from '../host/commands/terminal.js';
-import { reportDroppedLinesTo } from '../io/nodejs/print-or-drop.js';
-import { WatchedFiles } from '../io/nodejs/watched-files.js';
-import { hostOf } from '../host/host-of.js';
-import { auditOf } from '../host/node-audit.js';
-import { noteOpening } from '../host/readiness.js';
+import { timeToText } from '../base/date-text.ts';
+import { ClusterError, readField } from '../base/errors.ts';
+import { escapeControls } from '../base/log-text.ts';
+import type { Logger } from '../base/logger.ts';
+import type { ClusterNode } from '../node/cluster-node.ts';
+import { createNode } from '../node/create-node.ts';
+import { readRegistryConfig } from '../state/registry/registry-config.ts';
+import { createConsole } from '../console/create-console.ts';
+import { createMqttBroker } from '../features/broker/mqtt-broker.ts';
+import { checkRules, startRules } from '../features/rules/node-rules.ts';
+import { loadProducts } from '../features/devices/products/load-products.ts';
+import { loadProtocols } from '../features/devices/commands/load-protocols.ts';
+import { wasDrained } from '../host/operations-service/drain.ts';
+import type { NodeProgress } from '../node/processes/supervised-process.ts';
+import { isSupervised } from '../io/transport/socket-listening.ts';
+import { formatTags } from '../node/commands/members-table.ts';
+import { loadExtensions, type NodeExtensions } from './load-extensions.ts';
+import type { NodeConfig } from './node-config.ts';
+import { terminalLogger } from './terminal-logger.ts';
+import { toJson } from '../base/plain-json.ts';
+import { type Terminal } from '../host/commands/terminal.ts';
+import { reportDroppedLinesTo } from '../io/nodejs/print-or-drop.ts';
+import { WatchedFiles } from '../io/nodejs/watched-files.ts';
+import { hostOf } from '../host/host-of.ts';
+import { auditOf } from '../host/node-audit.ts';
+import { noteOpening } from '../host/readiness.ts';
 
 /**
  * `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted.
@@ -39,7 +39,7 @@ export async function runNode(baseConfig: NodeConfig, baseTerminal: Terminal, js
   reportDroppedLinesTo(options.logger);
   if (!isSupervised()) for (const warning of config.warnings) options.logger.warn(warning, {});
   if (config.processes !== undefined && !isSupervised()) {
-    const { supervise } = await import('../node/processes/supervise.js');
+    const { supervise } = await import('../node/processes/supervise.ts');
     return supervise(config.processes, options, terminal.signal);
   }
   const processField = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
@@ -56,7 +56,7 @@ export async function runNode(baseConfig: NodeConfig, baseTerminal: Terminal, js
   const resources = { ...options.resources, steps, functions, protocol };
   const run = { config, terminal, extensions, printStatus };
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
-  const { runSupervised } = await import('../node/processes/supervised-process.js');
+  const { runSupervised } = await import('../node/processes/supervised-process.ts');
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
 }
 

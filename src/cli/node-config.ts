@@ -1,23 +1,23 @@
 import { resolve } from 'node:path';
-import { lan } from '../cluster/membership/node-profiles.js';
-import { isRecord } from '../config/field-errors.js';
-import type { Resolved, Shape, Variables } from '../config/field.js';
-import { fields } from '../config/kinds.js';
-import { read } from '../config/read.js';
-import { dummyVariableValue } from '../config/read-leaf.js';
-import { findSettings, findShortKey, type Flags, readSetting } from '../config/settings.js';
-import type { ConsoleOptions } from '../console/console-options.js';
-import { findAddress, isLoopbackHost } from '../base/address.js';
-import { ClusterError, readField } from '../base/errors.js';
-import { withoutUndefined } from '../base/option-checks.js';
-import type { MqttBrokerOptions } from '../features/broker/options.js';
-import type { GuestOptions } from '../node/guests/connect-guest.js';
-import { nodeFields } from '../node/options/node-fields.js';
-import { createOptionSources } from '../node/node-environment.js';
-import { type NodeOptions, resolveNodeOptions } from '../node/options/node-options.js';
-import { commandFields, configFields, flagFields } from './config-fields.js';
-import { readConfigFile } from './config-file.js';
-import { resolveMqttConfig } from './mqtt-config.js';
+import { lan } from '../cluster/membership/node-profiles.ts';
+import { isRecord } from '../config/field-errors.ts';
+import type { Resolved, Shape, Variables } from '../config/field.ts';
+import { fields } from '../config/kinds.ts';
+import { read } from '../config/read.ts';
+import { dummyVariableValue } from '../config/read-leaf.ts';
+import { findSettings, findShortKey, type Flags, readSetting } from '../config/settings.ts';
+import type { ConsoleOptions } from '../console/console-options.ts';
+import { findAddress, isLoopbackHost } from '../base/address.ts';
+import { ClusterError, readField } from '../base/errors.ts';
+import { withoutUndefined } from '../base/option-checks.ts';
+import type { MqttBrokerOptions } from '../features/broker/options.ts';
+import type { GuestOptions } from '../node/guests/connect-guest.ts';
+import { nodeFields } from '../node/options/node-fields.ts';
+import { createOptionSources } from '../node/node-environment.ts';
+import { type NodeOptions, resolveNodeOptions } from '../node/options/node-options.ts';
+import { commandFields, configFields, flagFields } from './config-fields.ts';
+import { readConfigFile } from './config-file.ts';
+import { resolveMqttConfig } from './mqtt-config.ts';
 
 /** The configuration of `scalebus node`, merged from flags, environment variables and the config file. */
 export interface NodeConfig extends Pick<

@@ -1,24 +1,24 @@
-import { fields, list } from '../config/kinds.js';
-import { simulateCommand } from '../features/devices/commands/simulate-command.js';
-import { createTryCommand } from '../features/rules/commands/try-command.js';
-import { defineCommand, defineLocalCommand } from '../host/commands/command.js';
-import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
-import { anyText, flag, json, toggle } from '../host/operations/inputs.js';
-import type { FeatureEntry } from '../host/operations/operation.js';
-import { createRegistryCommands, type WithRegistry } from '../state/registry/commands/registry-commands.js';
-import { readRegistryConfig } from '../state/registry/registry-config.js';
-import { fileCommands } from './file-commands.js';
-import { importCommands } from './import/import-commands.js';
-import { loadExtensions } from './load-extensions.js';
-import { accountCommands } from './login/account-commands.js';
-import { loginCommands } from './login/login-commands.js';
-import { findGuestSecurity } from './node-config.js';
-import { projectCommands } from './project/project-commands.js';
-import { showTop } from './top-command.js';
+import { fields, list } from '../config/kinds.ts';
+import { simulateCommand } from '../features/devices/commands/simulate-command.ts';
+import { createTryCommand } from '../features/rules/commands/try-command.ts';
+import { defineCommand, defineLocalCommand } from '../host/commands/command.ts';
+import { CommandFailure, exitCodes } from '../host/commands/exit-code.ts';
+import { anyText, flag, json, toggle } from '../host/operations/inputs.ts';
+import type { FeatureEntry } from '../host/operations/operation.ts';
+import { createRegistryCommands, type WithRegistry } from '../state/registry/commands/registry-commands.ts';
+import { readRegistryConfig } from '../state/registry/registry-config.ts';
+import { fileCommands } from './file-commands.ts';
+import { importCommands } from './import/import-commands.ts';
+import { loadExtensions } from './load-extensions.ts';
+import { accountCommands } from './login/account-commands.ts';
+import { loginCommands } from './login/login-commands.ts';
+import { findGuestSecurity } from './node-config.ts';
+import { projectCommands } from './project/project-commands.ts';
+import { showTop } from './top-command.ts';
 
 /** Connects to a registry while `use` runs. */
 const withRegistry: WithRegistry = async ({ terminal: { env }, readEnv: variable }, target, use) => {
-  const { connectRegistry, connectStore } = await import('../node/connect-registry.js');
+  const { connectRegistry, connectStore } = await import('../node/connect-registry.ts');
   const { key = variable('SCALEBUS_KEY'), timeoutMs = 10_000, sessionMs = 10_000 } = target;
   const connection =
     'file' in target
@@ -55,7 +55,7 @@ export const ownCommands: readonly FeatureEntry[] = [
       json,
     }),
     run: async ({ terminal }, flags) => {
-      const { runDoctor } = await import('./doctor-command.js');
+      const { runDoctor } = await import('./doctor-command.ts');
       if (!(await runDoctor(flags, terminal, flags.json))) throw new CommandFailure(exitCodes.failed);
     },
   }),
@@ -69,7 +69,7 @@ export const ownCommands: readonly FeatureEntry[] = [
   // needs.
   createTryCommand(async (modules, products) => {
     const { steps, functions } = await loadExtensions(modules);
-    const models = await (await import('../features/devices/products/product-files.js')).readProductFiles(products);
+    const models = await (await import('../features/devices/products/product-files.ts')).readProductFiles(products);
     return { steps, functions, findModel: (name) => models.find((model) => model.name === name) };
   }),
 ];

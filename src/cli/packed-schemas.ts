@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../config/json-schema.js';
+import type { JsonSchema } from '../config/json-schema.ts';
 
 /** JSON Schemas by file type. */
 type Schemas = Readonly<Record<string, JsonSchema>>;

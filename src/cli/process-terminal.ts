@@ -1,12 +1,12 @@
 import { isatty } from 'node:tty';
-import { errorText, readField } from '../base/errors.js';
-import { NodeClock } from '../io/nodejs/node-clock.js';
-import { takeOverOutputs } from '../io/nodejs/print-or-drop.js';
-import { isSupervised } from '../io/transport/socket-listening.js';
-import { exitCodes } from '../host/commands/exit-code.js';
-import type { Terminal } from '../host/commands/terminal.js';
-import { escapeForTerminal } from '../base/log-text.js';
-import { devStopMaxMs, killAfterDevExits, onDevDisconnect, isDevChild } from './project/dev-child.js';
+import { errorText, readField } from '../base/errors.ts';
+import { NodeClock } from '../io/nodejs/node-clock.ts';
+import { takeOverOutputs } from '../io/nodejs/print-or-drop.ts';
+import { isSupervised } from '../io/transport/socket-listening.ts';
+import { exitCodes } from '../host/commands/exit-code.ts';
+import type { Terminal } from '../host/commands/terminal.ts';
+import { escapeForTerminal } from '../base/log-text.ts';
+import { devStopMaxMs, killAfterDevExits, onDevDisconnect, isDevChild } from './project/dev-child.ts';
 
 /** The commands that run nodes. Their output is only a log, so they continue if it cannot be written. */
 const servingCommands: ReadonlySet<string> = new Set(['node', 'dev']);
@@ -69,7 +69,7 @@ export function createProcessTerminal(command = ''): Terminal {
       update(escapeForTerminal(lines.join('\n')));
     },
     readSecret: async (prompt, kind) =>
-      (await import('./login/read-secret.js')).readSecret(prompt, kind === 'new', stop),
+      (await import('./login/read-secret.ts')).readSecret(prompt, kind === 'new', stop),
     confirm: isInteractive() ? (question, timeoutMs) => confirm(question, timeoutMs, abort.signal) : undefined,
     signal: abort.signal,
     // With a terminal, SIGHUP means that the terminal was closed, so it cannot also request a reload.
@@ -85,7 +85,7 @@ function isInteractive(): boolean {
 }
 
 async function confirm(question: string, timeoutMs: number, signal: AbortSignal): Promise<boolean | undefined> {
-  const { promptYesOrNo, isInForeground } = await import('./prompt-yes-or-no.js');
+  const { promptYesOrNo, isInForeground } = await import('./prompt-yes-or-no.ts');
   const options = { input: process.stdin, output: process.stderr, terminal: isInForeground(), signal };
   return promptYesOrNo(question, timeoutMs, new NodeClock(), options);
 }

@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createInterface, type ReadLineOptions } from 'node:readline';
-import type { Clock } from '../base/clock.js';
-import { endsInTime } from '../base/time/waiting.js';
+import type { Clock } from '../base/clock.ts';
+import { endsInTime } from '../base/time/waiting.ts';
 
 /**
  * Prompts for a confirmation. Resolves with `undefined` only if no key was pressed in time. An unfinished line, Ctrl-C

@@ -1,6 +1,6 @@
-import type { Logger, LogLevel } from '../base/logger.js';
-import { type LogEntry, RepeatLimitLogger, logEntryToJson, logEntryToLine } from '../io/nodejs/repeat-limit-logger.js';
-import { type Terminal } from '../host/commands/terminal.js';
+import type { Logger, LogLevel } from '../base/logger.ts';
+import { type LogEntry, RepeatLimitLogger, logEntryToJson, logEntryToLine } from '../io/nodejs/repeat-limit-logger.ts';
+import { type Terminal } from '../host/commands/terminal.ts';
 
 /**
  * Creates a logger that prints the log of a node to standard error. The command itself prints status changes to

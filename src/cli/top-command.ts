@@ -1,12 +1,12 @@
 import pc from 'picocolors';
-import type { BusLinkInfo } from '../cluster/bus/link-info.js';
-import { onAbort } from '../base/abort-listener.js';
-import type { MonotonicMs } from '../base/clock.js';
-import type { GuestCommandRuntime } from '../host/commands/command.js';
-import type { NodeStats } from '../host/commands/guest-node.js';
-import type { SubscriptionTiming } from '../cluster/bus/api.js';
-import { toJson } from '../base/plain-json.js';
-import { waitFor } from '../base/time/waiting.js';
+import type { BusLinkInfo } from '../cluster/bus/link-info.ts';
+import { onAbort } from '../base/abort-listener.ts';
+import type { MonotonicMs } from '../base/clock.ts';
+import type { GuestCommandRuntime } from '../host/commands/command.ts';
+import type { NodeStats } from '../host/commands/guest-node.ts';
+import type { SubscriptionTiming } from '../cluster/bus/api.ts';
+import { toJson } from '../base/plain-json.ts';
+import { waitFor } from '../base/time/waiting.ts';
 
 /** Time between two samples of the live view. */
 const topPeriodMs = 1000;

@@ -3,7 +3,7 @@
  * field is the declaration of one value, and its form is its kind with the constraints. Errors are collected in the
  * read context, so that the user sees several in one run. A value that may be a secret is never quoted.
  */
-import { describeGiven } from '../base/option-checks.js';
+import { describeGiven } from '../base/option-checks.ts';
 import {
   type Field,
   type FieldError,
@@ -12,8 +12,8 @@ import {
   holdsSecret,
   type ReadContext,
   findShortName,
-} from './field.js';
-import { durationToText, sizeToText } from './units.js';
+} from './field.ts';
+import { durationToText, sizeToText } from './units.ts';
 
 /** Formats a field path, such as `retry.backoff` or `logins[0].kind`. */
 export function pathToText(path: FieldPath): string {

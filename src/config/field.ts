@@ -6,7 +6,7 @@
  *
  * A field consists of a *form*, which is its kind with the constraints, and *traits*, such as its default or its flag.
  */
-import type { BareUnit, Duration, Size } from './units.js';
+import type { BareUnit, Duration, Size } from './units.ts';
 
 /** Whether a field is required, has a default (`defaultValue`), or is optional. */
 export type Presence = 'required' | 'defaulted' | 'optional';

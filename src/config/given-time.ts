@@ -1,5 +1,5 @@
-import { optionError } from '../base/option-checks.js';
-import { type Duration, findDurationMs } from './units.js';
+import { optionError } from '../base/option-checks.ts';
+import { type Duration, findDurationMs } from './units.ts';
 
 /**
  * Returns the milliseconds of an option that has two names, such as `ttl: '5m'` and `ttlMs`. It is for per-call

@@ -4,10 +4,10 @@
  * camelCase or snake_case, an alias, or the short name without the unit (`drain: 5s` for `drainMs: 5000`).
  */
 import { toJsonSchema } from '@valibot/to-json-schema';
-import { type Field, type Form, formOf, isAllowedInFile, type LeafForm, type Shape, findShortName } from './field.js';
-import { schemaOf } from './leaf-schema.js';
-import { bothCases } from './similar-names.js';
-import { durationToText, sizeToText } from './units.js';
+import { type Field, type Form, formOf, isAllowedInFile, type LeafForm, type Shape, findShortName } from './field.ts';
+import { schemaOf } from './leaf-schema.ts';
+import { bothCases } from './similar-names.ts';
+import { durationToText, sizeToText } from './units.ts';
 
 /** A JSON Schema of draft 7, which editors support best. */
 export type JsonSchema = Readonly<Record<string, unknown>>;

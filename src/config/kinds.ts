@@ -4,7 +4,7 @@
  * which validation (`read.ts`), TypeScript types and schemas are derived. The `traits` argument has the limits of the
  * kind and the settings that all kinds share, such as `defaultValue`, `required` and `flag`.
  */
-import { readField } from '../base/errors.js';
+import { readField } from '../base/errors.ts';
 import type {
   Field,
   Given,
@@ -19,9 +19,9 @@ import type {
   ResolvedShape,
   Shape,
   Traits,
-} from './field.js';
-import type { LateSecret } from './secret-text.js';
-import { type BareUnit, type Duration, findDurationMs, findSizeBytes, type Size } from './units.js';
+} from './field.ts';
+import type { LateSecret } from './secret-text.ts';
+import { type BareUnit, type Duration, findDurationMs, findSizeBytes, type Size } from './units.ts';
 
 /** Rejects a misspelt trait at compile time, which a type parameter alone would allow. */
 type WithoutUnknownKeys<T, Known> = T & Readonly<Record<Exclude<keyof T, keyof Known>, never>>;

@@ -16,8 +16,8 @@ import {
   union,
   unknown,
 } from 'valibot';
-import { findAddress } from '../base/address.js';
-import type { LeafForm, Range } from './field.js';
+import { findAddress } from '../base/address.ts';
+import type { LeafForm, Range } from './field.ts';
 
 const schemas = new WeakMap<LeafForm, GenericSchema>();
 

@@ -1,5 +1,5 @@
-import { type Field, formOf, type Given, type PresenceIn } from './field.js';
-import { converted } from './kinds.js';
+import { type Field, formOf, type Given, type PresenceIn } from './field.ts';
+import { converted } from './kinds.ts';
 
 /**
  * A limit that also accepts 0 and -1 for "no limit", as other brokers do. They are read as `highest`, or else as the

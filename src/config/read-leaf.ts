@@ -7,18 +7,18 @@
  * `${NAME}`. The parts are joined here, except for a *late* secret, which is resolved at each use.
  */
 import { is } from 'valibot';
-import { errorText, withoutCode } from '../base/errors.js';
-import type { Field, LeafForm, ReadContext, ReadOptions } from './field.js';
-import { schemaOf } from './leaf-schema.js';
-import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.js';
+import { errorText, withoutCode } from '../base/errors.ts';
+import type { Field, LeafForm, ReadContext, ReadOptions } from './field.ts';
+import { schemaOf } from './leaf-schema.ts';
+import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.ts';
 import {
   checkVariablePrefix,
   findPlaceholderWarning,
   type LateSecret,
   type SecretPart,
   splitSecret,
-} from './secret-text.js';
-import { findDurationMs, findSizeBytes } from './units.js';
+} from './secret-text.ts';
+import { findDurationMs, findSizeBytes } from './units.ts';
 
 /** Reads a value that has no nested fields. On an error, records it and returns `undefined`. */
 export function readLeaf(field: Field, form: LeafForm, context: ReadContext): unknown {

@@ -6,7 +6,7 @@
  * Each value is read together with its source text, so that a string field gets `0123` even though YAML has parsed it
  * as a number. Errors do not stop the reading. They are collected, and reported together.
  */
-import { ClusterError, errorText, withoutCode } from '../base/errors.js';
+import { ClusterError, errorText, withoutCode } from '../base/errors.ts';
 import {
   type Field,
   type FieldError,
@@ -18,10 +18,10 @@ import {
   type Resolved,
   type Shape,
   findShortName,
-} from './field.js';
-import { readLeaf } from './read-leaf.js';
-import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.js';
-import { findSimilarName, findSpelling, simplify, toCamelCase } from './similar-names.js';
+} from './field.ts';
+import { readLeaf } from './read-leaf.ts';
+import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.ts';
+import { findSimilarName, findSpelling, simplify, toCamelCase } from './similar-names.ts';
 
 /**
  * Validates a value, converts it and fills in the defaults. Throws `invalid-options` with one line per error. Its

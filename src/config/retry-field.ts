@@ -1,6 +1,6 @@
-import type { Field, Group } from './field.js';
-import { count, duration, fields } from './kinds.js';
-import type { Duration } from './units.js';
+import type { Field, Group } from './field.ts';
+import { count, duration, fields } from './kinds.ts';
+import type { Duration } from './units.ts';
 
 /** The defaults of a `retry` field. */
 export interface RetryDefaults {

@@ -2,9 +2,9 @@
  * Determines from the declaration of a document (its `Field`) which of its values are secrets, so that they can be
  * hidden when a resource is shown.
  */
-import { type Field, type FieldPath, formOf } from './field.js';
-import { findField } from './read.js';
-import { simplify } from './similar-names.js';
+import { type Field, type FieldPath, formOf } from './field.ts';
+import { findField } from './read.ts';
+import { simplify } from './similar-names.ts';
 
 /**
  * Whether a declaration marks a value as `secret` or as not secret (`open`). `undeclared` is for free-form content and

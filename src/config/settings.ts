@@ -3,11 +3,11 @@
  * declaration (its `Field`) names a flag, a variable or a short key. A *short key* is a top-level name in the config
  * file for a nested option. For example, one setting is `--tls-cert`, `SCALEBUS_TLS_CERT` and `tlsCert`.
  */
-import { ClusterError } from '../base/errors.js';
-import { type Field, type Form, formOf, holdsSecret, type Shape, type Variables } from './field.js';
-import { converted } from './kinds.js';
-import { read, splitList } from './read.js';
-import { toCamelCase } from './similar-names.js';
+import { ClusterError } from '../base/errors.ts';
+import { type Field, type Form, formOf, holdsSecret, type Shape, type Variables } from './field.ts';
+import { converted } from './kinds.ts';
+import { read, splitList } from './read.ts';
+import { toCamelCase } from './similar-names.ts';
 
 /** A field that has a flag, a variable or a short key. */
 export interface Setting {

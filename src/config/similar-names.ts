@@ -1,4 +1,4 @@
-import { readField } from '../base/errors.js';
+import { readField } from '../base/errors.ts';
 
 /** The known name that differs only in letter case, `_` and `-`. */
 export function findSpelling(input: string, knownNames: readonly string[]): string | undefined {

@@ -3,7 +3,7 @@
  * ambiguous, so the order of day, month and year is inferred from the whole column. If it stays ambiguous, the import
  * fails instead of guessing.
  */
-import { ClusterError } from '../base/errors.js';
+import { ClusterError } from '../base/errors.ts';
 
 /** The order of day, month and year. */
 export type DateOrder = 'dmy' | 'mdy' | 'ymd';

@@ -2,8 +2,8 @@
  * Helpers for importing devices or readings from tables that spreadsheets have exported. They detect the encoding of a
  * CSV file, and recognize cells and rows that hold no data.
  */
-import { ClusterError } from '../base/errors.js';
-import { findEncoding } from './text-file.js';
+import { ClusterError } from '../base/errors.ts';
+import { findEncoding } from './text-file.ts';
 
 type Decoder = InstanceType<typeof TextDecoder>;
 

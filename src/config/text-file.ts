@@ -1,4 +1,4 @@
-import { bytesToText, createTextDecoder, utf8Length } from '../base/text.js';
+import { bytesToText, createTextDecoder, utf8Length } from '../base/text.ts';
 
 /** The text of a file, or the position of the first byte that is not text. Lines and columns begin at 1. */
 export type FileText =

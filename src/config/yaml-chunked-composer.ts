@@ -10,8 +10,8 @@ import {
   type YAMLWarning,
   YAMLParseError,
 } from 'yaml';
-import { must } from '../base/assert.js';
-import type { Sliced } from '../base/time/slices.js';
+import { must } from '../base/assert.ts';
+import type { Sliced } from '../base/time/slices.ts';
 
 type Collection = CST.BlockMap | CST.BlockSequence | CST.FlowCollection;
 type Item = CST.CollectionItem;

@@ -4,9 +4,9 @@
  * milliseconds of parsing, after which other events may run.
  */
 import { type CST, type Document, isAlias, isCollection, isNode, isPair, isScalar, Lexer, type Parser } from 'yaml';
-import { countSteps } from '../base/time/slices.js';
-import { shareOfHeap } from '../base/heap-table.js';
-import { FlowLists } from './yaml-flow-lists.js';
+import { countSteps } from '../base/time/slices.ts';
+import { shareOfHeap } from '../base/heap-table.ts';
+import { FlowLists } from './yaml-flow-lists.ts';
 
 /** Resource limits for one untrusted YAML document. A token takes up to 500 bytes while its document is parsed. */
 export interface YamlLimits {

@@ -11,8 +11,8 @@ import {
   YAMLParseError,
   type YAMLSeq,
 } from 'yaml';
-import { countSteps, type Sliced } from '../base/time/slices.js';
-import { byOffset } from './yaml-chunked-composer.js';
+import { countSteps, type Sliced } from '../base/time/slices.ts';
+import { byOffset } from './yaml-chunked-composer.ts';
 
 /**
  * The results of a single walk over a parsed YAML document. `YamlDocument` uses them to read values and report errors,

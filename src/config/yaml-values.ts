@@ -13,7 +13,7 @@ import {
   YAMLMap,
   YAMLSeq,
 } from 'yaml';
-import { countSteps, type Sliced } from '../base/time/slices.js';
+import { countSteps, type Sliced } from '../base/time/slices.ts';
 
 /**
  * Returned by `treeToValue` for a tree that has an error, or a key that is an object. The caller must then use the

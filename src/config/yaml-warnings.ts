@@ -1,5 +1,5 @@
 import { isPair, isScalar, type Pair, Scalar, visit } from 'yaml';
-import { parseYaml } from './yaml.js';
+import { parseYaml } from './yaml.ts';
 
 /**
  * Returns warnings for YAML strings that look like a name, a topic, a list or a number, but are not. They may be

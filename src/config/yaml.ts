@@ -20,16 +20,16 @@ import {
   type ScalarTag,
   type YAMLError,
 } from 'yaml';
-import { Backlog } from '../base/backlog.js';
-import type { Clock } from '../base/clock.js';
-import { ClusterError, readField } from '../base/errors.js';
-import { finishNow, type Sliced, SliceQueue } from '../base/time/slices.js';
-import type { FieldPath } from './field.js';
-import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.js';
-import { ChunkedComposer } from './yaml-chunked-composer.js';
-import { surveyYaml, type YamlSurvey } from './yaml-survey.js';
-import { findCommonYamlMistake, nanomqBlock, repairYaml } from './yaml-text.js';
-import { unsupportedTree, treeToValue } from './yaml-values.js';
+import { Backlog } from '../base/backlog.ts';
+import type { Clock } from '../base/clock.ts';
+import { ClusterError, readField } from '../base/errors.ts';
+import { finishNow, type Sliced, SliceQueue } from '../base/time/slices.ts';
+import type { FieldPath } from './field.ts';
+import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.ts';
+import { ChunkedComposer } from './yaml-chunked-composer.ts';
+import { surveyYaml, type YamlSurvey } from './yaml-survey.ts';
+import { findCommonYamlMistake, nanomqBlock, repairYaml } from './yaml-text.ts';
+import { unsupportedTree, treeToValue } from './yaml-values.ts';
 
 /** A position in a file. Lines and columns begin at 1. */
 export interface FilePosition {

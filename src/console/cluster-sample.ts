@@ -1,12 +1,12 @@
-import type { Clock, MonotonicMs } from '../base/clock.js';
-import { errorText, withoutCode } from '../base/errors.js';
-import { withoutUndefined } from '../base/option-checks.js';
-import { endsInTime } from '../base/time/waiting.js';
-import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
-import { nodeServiceName, type NodeVersion, withVersions } from '../host/node-version.js';
-import { callWire } from '../host/operations/call-nodes.js';
-import { nodeWires, type SummaryStats } from '../node/operations.js';
-import type { ConsoleNode } from './console-node.js';
+import type { Clock, MonotonicMs } from '../base/clock.ts';
+import { errorText, withoutCode } from '../base/errors.ts';
+import { withoutUndefined } from '../base/option-checks.ts';
+import { endsInTime } from '../base/time/waiting.ts';
+import type { NodeSummary, SummaryQuery } from '../node/summary/api.ts';
+import { nodeServiceName, type NodeVersion, withVersions } from '../host/node-version.ts';
+import { callWire } from '../host/operations/call-nodes.ts';
+import { nodeWires, type SummaryStats } from '../node/operations.ts';
+import type { ConsoleNode } from './console-node.ts';
 
 /** One node in a sample. It has neither `stats` nor `error` until its first response. */
 export interface SampledNode extends Partial<NodeVersion> {

@@ -4,37 +4,37 @@
  * or token of a request, and its `principal` has the permissions and quotas. A *live response* is a stream of
  * server-sent events, and a *viewer* is a client that has one open.
  */
-import { CancelSource } from '../base/cancel.js';
-import { tenantTurnsOf } from '../cluster/bus/tenant-turns.js';
-import { after } from '../base/clock.js';
-import { isServerError } from '../base/error-marks.js';
-import { ClusterError, errorText } from '../base/errors.js';
-import { toObjectBytes } from '../base/heap-bytes.js';
-import { findJsonHeapBytes } from '../base/json-size.js';
-import { waitMaxMs } from '../base/limits.js';
-import { Listeners, type Unlisten } from '../base/listeners.js';
-import type { Logger } from '../base/logger.js';
-import { every } from '../base/time/every.js';
-import { waitUntil } from '../base/time/waiting.js';
-import type { Metrics } from '../io/metrics/api.js';
-import { shortenKey } from '../io/nodejs/shorten-key.js';
-import type { InvokeOptions } from '../cluster/rpc/api.js';
-import { duration } from '../config/kinds.js';
-import type { AuditChange } from '../host/audit-log.js';
-import { readinessOf } from '../host/readiness.js';
-import { callWire } from '../host/operations/call-nodes.js';
-import { findSubject, isFrequentRequest } from '../host/operations/audit-rule.js';
-import { Live, toMessage } from '../host/operations/live.js';
-import { findNamedPermission, type Operation } from '../host/operations/operation.js';
-import type { OperationRequest } from '../host/operations/operation-request.js';
-import { changePassword, type PasswordParts, requireOwnPassword } from './access/change-password.js';
-import { Caller } from '../node/logins/caller.js';
-import { handlePreflight, findCorsOrigin } from './access/cors.js';
-import { type GuardParts, RequestGuard } from './access/request-guard.js';
-import { sessionHandlers } from './access/session-handlers.js';
-import { describeServices } from './clients/service-paths.js';
-import type { ConsoleNode } from './console-node.js';
-import { errorToResponse, jsonResponse, longJsonResponse, refusal, textResponse } from './error-response.js';
+import { CancelSource } from '../base/cancel.ts';
+import { tenantTurnsOf } from '../cluster/bus/tenant-turns.ts';
+import { after } from '../base/clock.ts';
+import { isServerError } from '../base/error-marks.ts';
+import { ClusterError, errorText } from '../base/errors.ts';
+import { toObjectBytes } from '../base/heap-bytes.ts';
+import { findJsonHeapBytes } from '../base/json-size.ts';
+import { waitMaxMs } from '../base/limits.ts';
+import { Listeners, type Unlisten } from '../base/listeners.ts';
+import type { Logger } from '../base/logger.ts';
+import { every } from '../base/time/every.ts';
+import { waitUntil } from '../base/time/waiting.ts';
+import type { Metrics } from '../io/metrics/api.ts';
+import { shortenKey } from '../io/nodejs/shorten-key.ts';
+import type { InvokeOptions } from '../cluster/rpc/api.ts';
+import { duration } from '../config/kinds.ts';
+import type { AuditChange } from '../host/audit-log.ts';
+import { readinessOf } from '../host/readiness.ts';
+import { callWire } from '../host/operations/call-nodes.ts';
+import { findSubject, isFrequentRequest } from '../host/operations/audit-rule.ts';
+import { Live, toMessage } from '../host/operations/live.ts';
+import { findNamedPermission, type Operation } from '../host/operations/operation.ts';
+import type { OperationRequest } from '../host/operations/operation-request.ts';
+import { changePassword, type PasswordParts, requireOwnPassword } from './access/change-password.ts';
+import { Caller } from '../node/logins/caller.ts';
+import { handlePreflight, findCorsOrigin } from './access/cors.ts';
+import { type GuardParts, RequestGuard } from './access/request-guard.ts';
+import { sessionHandlers } from './access/session-handlers.ts';
+import { describeServices } from './clients/service-paths.ts';
+import type { ConsoleNode } from './console-node.ts';
+import { errorToResponse, jsonResponse, longJsonResponse, refusal, textResponse } from './error-response.ts';
 import {
   type ConsoleResponse,
   bodyBytesMax,
@@ -43,24 +43,24 @@ import {
   type PendingBody,
   type PlainResponse,
   readHeader,
-} from './http-message.js';
-import { pageResponse, type ReadPage } from './page-response.js';
-import { findRoute, type FoundRoute, type Route } from './route.js';
-import { KeyLimit } from '../base/time/rate-limit.js';
-import { SliceQueue } from '../base/time/slices.js';
-import { TurnBudget } from '../base/time/turn-budget.js';
-import { checkQuery, prepareJson, readBody, readJson, readQuery, rejectMisplacedOptions } from './read-input.js';
-import type { ConsoleOperationRequest } from './own-request.js';
-import type { ClusterSample } from './cluster-sample.js';
-import type { FleetRecord } from './fleet/fleet-record.js';
-import type { SchemaRounds } from './clients/schema-rounds.js';
-import { heapCosts } from '../cluster/access/machine/quotas.js';
-import { throwRefusal, type Usage } from '../cluster/access/usage.js';
-import { isTraffic } from './traffic.js';
-import { toTenantNode } from './tenant-node.js';
-import { notForTenants } from '../host/operations/tenant-call.js';
-import { consoleMetrics } from './console-metrics.js';
-import { findTrace, withTrace } from '../host/operations/trace-headers.js';
+} from './http-message.ts';
+import { pageResponse, type ReadPage } from './page-response.ts';
+import { findRoute, type FoundRoute, type Route } from './route.ts';
+import { KeyLimit } from '../base/time/rate-limit.ts';
+import { SliceQueue } from '../base/time/slices.ts';
+import { TurnBudget } from '../base/time/turn-budget.ts';
+import { checkQuery, prepareJson, readBody, readJson, readQuery, rejectMisplacedOptions } from './read-input.ts';
+import type { ConsoleOperationRequest } from './own-request.ts';
+import type { ClusterSample } from './cluster-sample.ts';
+import type { FleetRecord } from './fleet/fleet-record.ts';
+import type { SchemaRounds } from './clients/schema-rounds.ts';
+import { heapCosts } from '../cluster/access/machine/quotas.ts';
+import { throwRefusal, type Usage } from '../cluster/access/usage.ts';
+import { isTraffic } from './traffic.ts';
+import { toTenantNode } from './tenant-node.ts';
+import { notForTenants } from '../host/operations/tenant-call.ts';
+import { consoleMetrics } from './console-metrics.ts';
+import { findTrace, withTrace } from '../host/operations/trace-headers.ts';
 
 export interface ConsoleParts extends GuardParts {
   readonly node: ConsoleNode;
@@ -252,7 +252,7 @@ export class ConsoleApp {
     const { node, routes, schemas } = this.#parts;
     const { method, path } = request;
     if (path === '/api/openapi.json') {
-      const { describeRoutes } = await import('./open-api.js');
+      const { describeRoutes } = await import('./open-api.ts');
       return jsonResponse(describeRoutes(routes, describeServices(node, await schemas.read(), caller)));
     }
     const found = findRoute(routes, method, path);

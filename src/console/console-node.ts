@@ -1,5 +1,5 @@
-import type { RequestNode } from '../host/operations/operation-request.js';
-import type { Startup } from '../host/startup.js';
+import type { RequestNode } from '../host/operations/operation-request.ts';
+import type { Startup } from '../host/startup.ts';
 
 /**
  * The part of a node that the console, its web server, uses: the bus, calls and members, plus the state of the process.

@@ -1,12 +1,12 @@
-import { readField } from '../base/errors.js';
-import type { Given, Resolved } from '../config/field.js';
-import { boolean, callback, code, count, duration, either, fields, list, map, secret, text } from '../config/kinds.js';
-import { serverTls } from '../io/tls/tls-fields.js';
-import { consolePermissions, type FixedAccess } from '../cluster/access/api.js';
-import type { ConsoleAccount, ConsoleLogin } from '../node/logins/logins.js';
-import type { ConsoleAuthenticate } from './access/request-guard.js';
-import { oidcFields } from './access/oidc-options.js';
-import { proxiesField } from '../io/transport/proxies-field.js';
+import { readField } from '../base/errors.ts';
+import type { Given, Resolved } from '../config/field.ts';
+import { boolean, callback, code, count, duration, either, fields, list, map, secret, text } from '../config/kinds.ts';
+import { serverTls } from '../io/tls/tls-fields.ts';
+import { consolePermissions, type FixedAccess } from '../cluster/access/api.ts';
+import type { ConsoleAccount, ConsoleLogin } from '../node/logins/logins.ts';
+import type { ConsoleAuthenticate } from './access/request-guard.ts';
+import { oidcFields } from './access/oidc-options.ts';
+import { proxiesField } from '../io/transport/proxies-field.ts';
 
 const expected = 'a password as a string';
 

@@ -1,10 +1,10 @@
-import type { SessionTable } from '../node/logins/session-table.js';
-import { ClusterSample } from './cluster-sample.js';
-import { sessionsOf } from '../node/logins/node-logins.js';
-import { SchemaRounds } from './clients/schema-rounds.js';
-import { FleetRecord } from './fleet/fleet-record.js';
-import { hostOf } from '../host/host-of.js';
-import type { ClusterNode } from '../node/cluster-node.js';
+import type { SessionTable } from '../node/logins/session-table.ts';
+import { ClusterSample } from './cluster-sample.ts';
+import { sessionsOf } from '../node/logins/node-logins.ts';
+import { SchemaRounds } from './clients/schema-rounds.ts';
+import { FleetRecord } from './fleet/fleet-record.ts';
+import { hostOf } from '../host/host-of.ts';
+import type { ClusterNode } from '../node/cluster-node.ts';
 
 /** The state that all consoles (web servers) of one node share. */
 export interface ConsoleState {

@@ -1,16 +1,16 @@
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../base/address.js';
-import { after } from '../base/clock.js';
-import { ClusterError } from '../base/errors.js';
-import type { Unlisten } from '../base/listeners.js';
-import { bindError } from '../io/transport/transport-errors.js';
-import type { ClusterNode } from '../node/cluster-node.js';
-import { consoleFields, type ConsoleOptions, type ConsoleSettings, hasLogin } from './console-options.js';
-import type { OpenConsole } from './open-console.js';
-import { read } from '../config/read.js';
-import { requestDrainsOf } from '../host/node-modules.js';
-import { checkRunning } from '../host/running-node.js';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../base/address.ts';
+import { after } from '../base/clock.ts';
+import { ClusterError } from '../base/errors.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import { bindError } from '../io/transport/transport-errors.ts';
+import type { ClusterNode } from '../node/cluster-node.ts';
+import { consoleFields, type ConsoleOptions, type ConsoleSettings, hasLogin } from './console-options.ts';
+import type { OpenConsole } from './open-console.ts';
+import { read } from '../config/read.ts';
+import { requestDrainsOf } from '../host/node-modules.ts';
+import { checkRunning } from '../host/running-node.ts';
 
 /** The console of one node. */
 export interface NodeConsole {
@@ -154,7 +154,7 @@ class ConsoleOnNode implements NodeConsole {
 
   /** Loads the console's modules on first use, so that nodes without a console never load them. */
   #load(): Promise<OpenConsole> {
-    this.#loading ??= import('./open-console.js').then(({ openConsole }) => openConsole(this.#node, this.#options));
+    this.#loading ??= import('./open-console.ts').then(({ openConsole }) => openConsole(this.#node, this.#options));
     return this.#loading;
   }
 }

@@ -1,13 +1,13 @@
-import type { Clock } from '../base/clock.js';
-import type { ErrorCode } from '../base/errors.js';
-import { errorToStatus } from '../base/http-status.js';
-import { toJson } from '../base/plain-json.js';
-import { errorToBody } from '../host/operations/live.js';
-import { findPageJson } from '../host/operations/paging.js';
-import { finishSoon } from '../io/codec/codec-queue.js';
-import { writeResponseToSend } from '../io/codec/json-writer.js';
-import { textToBytesInSlices } from '../io/codec/utf8-builder.js';
-import type { PlainResponse } from './http-message.js';
+import type { Clock } from '../base/clock.ts';
+import type { ErrorCode } from '../base/errors.ts';
+import { errorToStatus } from '../base/http-status.ts';
+import { toJson } from '../base/plain-json.ts';
+import { errorToBody } from '../host/operations/live.ts';
+import { findPageJson } from '../host/operations/paging.ts';
+import { finishSoon } from '../io/codec/codec-queue.ts';
+import { writeResponseToSend } from '../io/codec/json-writer.ts';
+import { textToBytesInSlices } from '../io/codec/utf8-builder.ts';
+import type { PlainResponse } from './http-message.ts';
 
 /** Converts an error to a JSON response. Its field `ran` says whether the work may have been done. */
 export function errorToResponse(error: unknown): PlainResponse {

@@ -1,17 +1,17 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { CancelSource } from '../base/cancel.js';
-import type { Clock } from '../base/clock.js';
-import type { Logger } from '../base/logger.js';
-import { every } from '../base/time/every.js';
-import type { ConsoleApp, ConsoleParts } from './console-app.js';
-import { refusal } from './error-response.js';
-import type { ConsoleRequest, LiveResponse, PlainResponse } from './http-message.js';
-import { emptyBytes } from '../base/bytes.js';
-import type { ConsolePort } from './access/console-port.js';
-import { findCorsOrigin, originToHeaders } from './access/cors.js';
-import { RequestBody } from './request-body.js';
-import { SlowReader, type UnreadBytes } from '../io/transport/unread-bytes.js';
+import { CancelSource } from '../base/cancel.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Logger } from '../base/logger.ts';
+import { every } from '../base/time/every.ts';
+import type { ConsoleApp, ConsoleParts } from './console-app.ts';
+import { refusal } from './error-response.ts';
+import type { ConsoleRequest, LiveResponse, PlainResponse } from './http-message.ts';
+import { emptyBytes } from '../base/bytes.ts';
+import type { ConsolePort } from './access/console-port.ts';
+import { findCorsOrigin, originToHeaders } from './access/cors.ts';
+import { RequestBody } from './request-body.ts';
+import { SlowReader, type UnreadBytes } from '../io/transport/unread-bytes.ts';
 
 /** Maximum number of bytes buffered for a slow viewer. */
 const waitingBytesMax = 1024 * 1024;

@@ -1,5 +1,5 @@
-import type { CancelToken } from '../base/cancel.js';
-import type { Live } from '../host/operations/live.js';
+import type { CancelToken } from '../base/cancel.ts';
+import type { Live } from '../host/operations/live.ts';
 
 /** An HTTP request whose body was read. */
 export interface ConsoleRequest {

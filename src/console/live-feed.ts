@@ -1,17 +1,17 @@
-import type { CancelToken } from '../base/cancel.js';
-import type { Clock } from '../base/clock.js';
-import { perClock } from '../base/time/per-clock.js';
-import { errorText } from '../base/errors.js';
-import { toJson } from '../base/plain-json.js';
-import { every } from '../base/time/every.js';
-import { jsonToMessage, toMessage } from '../host/operations/live.js';
-import { finishSoon } from '../io/codec/codec-queue.js';
-import { type JsonAffixes, writeResponseJson } from '../io/codec/json-writer.js';
-import { textToBytesInSlices } from '../io/codec/utf8-builder.js';
-import type { BusApi, BusEvent } from '../cluster/bus/api.js';
-import type { Caller } from '../node/logins/caller.js';
-import type { ClusterSample } from './cluster-sample.js';
-import { ValueJsonCache } from './value-json-cache.js';
+import type { CancelToken } from '../base/cancel.ts';
+import type { Clock } from '../base/clock.ts';
+import { perClock } from '../base/time/per-clock.ts';
+import { errorText } from '../base/errors.ts';
+import { toJson } from '../base/plain-json.ts';
+import { every } from '../base/time/every.ts';
+import { jsonToMessage, toMessage } from '../host/operations/live.ts';
+import { finishSoon } from '../io/codec/codec-queue.ts';
+import { type JsonAffixes, writeResponseJson } from '../io/codec/json-writer.ts';
+import { textToBytesInSlices } from '../io/codec/utf8-builder.ts';
+import type { BusApi, BusEvent } from '../cluster/bus/api.ts';
+import type { Caller } from '../node/logins/caller.ts';
+import type { ClusterSample } from './cluster-sample.ts';
+import { ValueJsonCache } from './value-json-cache.ts';
 
 /** What a viewer has requested to see. */
 export interface FeedRequest {

@@ -1,11 +1,11 @@
-import { fieldToSchema } from '../config/json-schema.js';
-import { fields } from '../config/kinds.js';
-import { packageVersion } from '../base/version.js';
-import type { ServicePaths } from './clients/service-paths.js';
-import type { Route } from './route.js';
-import { answerSchemas, namedSchemas } from './response-schemas.js';
-import { describePermissions } from '../host/operations/operation.js';
-import { isRecord } from '../config/field-errors.js';
+import { fieldToSchema } from '../config/json-schema.ts';
+import { fields } from '../config/kinds.ts';
+import { packageVersion } from '../base/version.ts';
+import type { ServicePaths } from './clients/service-paths.ts';
+import type { Route } from './route.ts';
+import { answerSchemas, namedSchemas } from './response-schemas.ts';
+import { describePermissions } from '../host/operations/operation.ts';
+import { isRecord } from '../config/field-errors.ts';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
 export function describeRoutes(routes: readonly Route[], services: ServicePaths): unknown {

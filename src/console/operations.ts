@@ -8,23 +8,23 @@
  * - `audit` lists the inputs that go into the audit log.
  * - `commands` are the equivalent CLI commands, and `differs` says how the endpoint differs from them.
  */
-import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
-import type { BusEvent } from '../cluster/bus/api.js';
-import { boolean, duration, fields } from '../config/kinds.js';
-import { ClusterError } from '../base/errors.js';
-import { waitMaxMs } from '../base/limits.js';
-import { names, optional, required, nonNegativeInteger } from '../host/operations/inputs.js';
-import { Live, liveItems } from '../host/operations/live.js';
-import { defineOperation } from '../host/operations/operation.js';
-import type { PermissionHolder } from '../host/operations/operation-request.js';
-import { describeEvents } from './clients/async-api.js';
-import { allowCall, takesKeyHeader } from './clients/service-calls.js';
-import { toColumns } from './fleet/fleet-day.js';
-import { figuresOf, pickFigures } from './fleet/fleet-figures.js';
-import type { ConsoleOperationRequest } from './own-request.js';
-import { relayCall } from './relay-call.js';
-import { tokenOperations } from './access/token-operations.js';
-import { LiveFeed } from './live-feed.js';
+import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.ts';
+import type { BusEvent } from '../cluster/bus/api.ts';
+import { boolean, duration, fields } from '../config/kinds.ts';
+import { ClusterError } from '../base/errors.ts';
+import { waitMaxMs } from '../base/limits.ts';
+import { names, optional, required, nonNegativeInteger } from '../host/operations/inputs.ts';
+import { Live, liveItems } from '../host/operations/live.ts';
+import { defineOperation } from '../host/operations/operation.ts';
+import type { PermissionHolder } from '../host/operations/operation-request.ts';
+import { describeEvents } from './clients/async-api.ts';
+import { allowCall, takesKeyHeader } from './clients/service-calls.ts';
+import { toColumns } from './fleet/fleet-day.ts';
+import { figuresOf, pickFigures } from './fleet/fleet-figures.ts';
+import type { ConsoleOperationRequest } from './own-request.ts';
+import { relayCall } from './relay-call.ts';
+import { tokenOperations } from './access/token-operations.ts';
+import { LiveFeed } from './live-feed.ts';
 
 /**
  * Requires the `view` permission for at least one area. A login is not enough, because devices have logins too and each

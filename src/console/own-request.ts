@@ -1,12 +1,12 @@
-import type { Operation } from '../host/operations/operation.js';
-import type { OperationRequest } from '../host/operations/operation-request.js';
-import type { ApiTokens } from '../node/logins/api-tokens.js';
-import type { Caller } from '../node/logins/caller.js';
-import type { SchemaRounds } from './clients/schema-rounds.js';
-import type { ClusterSample } from './cluster-sample.js';
-import type { ConsoleNode } from './console-node.js';
-import type { FleetRecord } from './fleet/fleet-record.js';
-import type { AuditChange } from '../host/audit-log.js';
+import type { Operation } from '../host/operations/operation.ts';
+import type { OperationRequest } from '../host/operations/operation-request.ts';
+import type { ApiTokens } from '../node/logins/api-tokens.ts';
+import type { Caller } from '../node/logins/caller.ts';
+import type { SchemaRounds } from './clients/schema-rounds.ts';
+import type { ClusterSample } from './cluster-sample.ts';
+import type { ConsoleNode } from './console-node.ts';
+import type { FleetRecord } from './fleet/fleet-record.ts';
+import type { AuditChange } from '../host/audit-log.ts';
 
 /**
  * The context that the handler of an HTTP endpoint receives. Endpoints of features see only an `OperationRequest`.

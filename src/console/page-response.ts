@@ -1,7 +1,7 @@
-import type { Clock } from '../base/clock.js';
-import { TurnBudget } from '../base/time/turn-budget.js';
-import { refusal } from './error-response.js';
-import { type ConsoleRequest, type PlainResponse, readHeader } from './http-message.js';
+import type { Clock } from '../base/clock.ts';
+import { TurnBudget } from '../base/time/turn-budget.ts';
+import { refusal } from './error-response.ts';
+import { type ConsoleRequest, type PlainResponse, readHeader } from './http-message.ts';
 
 /** A file of the console's web page, both plain and compressed. */
 export interface PageFile {

@@ -2,18 +2,18 @@
  * Reads and validates the input of an HTTP API request from its query string and its JSON body. A `Shape` declares the
  * fields that the endpoint accepts.
  */
-import { formOf, type ResolvedShape, type Shape, findShortName } from '../config/field.js';
-import { fields } from '../config/kinds.js';
-import { read } from '../config/read.js';
-import { bothCases, suggestName } from '../config/similar-names.js';
-import { isData } from '../base/data.js';
-import { ClusterError, errorText, withoutCode, readField } from '../base/errors.js';
-import { findDataErrorInSlices, parseExactJsonInSlices } from '../base/sliced-json.js';
-import { bytesToText } from '../base/text.js';
-import { finishNow, type Sliced } from '../base/time/slices.js';
-import { prepareLongValue } from './clients/long-values.js';
-import type { ConsoleRequest } from './http-message.js';
-import { isJsonTooDense, tooDenseText } from '../base/json-size.js';
+import { formOf, type ResolvedShape, type Shape, findShortName } from '../config/field.ts';
+import { fields } from '../config/kinds.ts';
+import { read } from '../config/read.ts';
+import { bothCases, suggestName } from '../config/similar-names.ts';
+import { isData } from '../base/data.ts';
+import { ClusterError, errorText, withoutCode, readField } from '../base/errors.ts';
+import { findDataErrorInSlices, parseExactJsonInSlices } from '../base/sliced-json.ts';
+import { bytesToText } from '../base/text.ts';
+import { finishNow, type Sliced } from '../base/time/slices.ts';
+import { prepareLongValue } from './clients/long-values.ts';
+import type { ConsoleRequest } from './http-message.ts';
+import { isJsonTooDense, tooDenseText } from '../base/json-size.ts';
 
 /** Reads the query string. Empty and unknown parameters are ignored. Throws `invalid-options`. */
 export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequest, 'query'>): ResolvedShape<S> {

@@ -1,22 +1,22 @@
-import { isSystemService } from '../cluster/access/system-names.js';
-import type { InvokeOptions } from '../cluster/rpc/api.js';
-import { formOf } from '../config/field.js';
-import { read } from '../config/read.js';
-import { assert } from '../base/assert.js';
-import { base64ToBytes } from '../base/base64.js';
-import { ClusterError, readField } from '../base/errors.js';
-import { toHeapBytes } from '../base/heap-bytes.js';
-import { withoutUndefined } from '../base/option-checks.js';
-import { callWire, follow } from '../host/operations/call-nodes.js';
-import { type AuditRule, findAction, findSubject, isFrequentRequest } from '../host/operations/audit-rule.js';
-import { type Live, liveItems } from '../host/operations/live.js';
-import { findNamedPermission, needsKey, type Operation } from '../host/operations/operation.js';
-import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
-import { encodeLater } from '../io/codec/codec-queue.js';
-import { isIterable } from './clients/operation-calls.js';
-import { allowCall } from './clients/service-calls.js';
-import type { ConsoleOperationRequest } from './own-request.js';
-import { isTraffic } from './traffic.js';
+import { isSystemService } from '../cluster/access/system-names.ts';
+import type { InvokeOptions } from '../cluster/rpc/api.ts';
+import { formOf } from '../config/field.ts';
+import { read } from '../config/read.ts';
+import { assert } from '../base/assert.ts';
+import { base64ToBytes } from '../base/base64.ts';
+import { ClusterError, readField } from '../base/errors.ts';
+import { toHeapBytes } from '../base/heap-bytes.ts';
+import { withoutUndefined } from '../base/option-checks.ts';
+import { callWire, follow } from '../host/operations/call-nodes.ts';
+import { type AuditRule, findAction, findSubject, isFrequentRequest } from '../host/operations/audit-rule.ts';
+import { type Live, liveItems } from '../host/operations/live.ts';
+import { findNamedPermission, needsKey, type Operation } from '../host/operations/operation.ts';
+import { createMsgpackCodec } from '../io/codec/msgpack-codec.ts';
+import { encodeLater } from '../io/codec/codec-queue.ts';
+import { isIterable } from './clients/operation-calls.ts';
+import { allowCall } from './clients/service-calls.ts';
+import type { ConsoleOperationRequest } from './own-request.ts';
+import { isTraffic } from './traffic.ts';
 
 /**
  * A service call that the command line sends to the console, the HTTP server of a node. It does so when it has a user's

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
-import { ByteWriter, emptyBytes } from '../base/bytes.js';
-import { bodyBytesMax } from './http-message.js';
+import { ByteWriter, emptyBytes } from '../base/bytes.ts';
+import { bodyBytesMax } from './http-message.ts';
 
 /** The body of one request. It is collected in a single buffer, however small its chunks are. */
 export class RequestBody {

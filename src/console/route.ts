@@ -1,5 +1,5 @@
-import type { Shape } from '../config/field.js';
-import type { FeatureEntry, Operation } from '../host/operations/operation.js';
+import type { Shape } from '../config/field.ts';
+import type { FeatureEntry, Operation } from '../host/operations/operation.ts';
 
 /**
  * An endpoint of the HTTP API. It serves one *operation*, the declaration of a request with its inputs, permission and

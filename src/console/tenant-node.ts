@@ -1,11 +1,11 @@
-import { toTenantBus } from '../cluster/access/tenant-bus.js';
-import type { InvokeOptions, RpcApi } from '../cluster/rpc/api.js';
-import { ClusterError, withoutCode } from '../base/errors.js';
-import { toJson } from '../base/plain-json.js';
-import { stripTenantPrefixes } from '../base/tenant-names.js';
-import type { Operation } from '../host/operations/operation.js';
-import { notForTenants, type TenantCall } from '../host/operations/tenant-call.js';
-import type { ConsoleNode } from './console-node.js';
+import { toTenantBus } from '../cluster/access/tenant-bus.ts';
+import type { InvokeOptions, RpcApi } from '../cluster/rpc/api.ts';
+import { ClusterError, withoutCode } from '../base/errors.ts';
+import { toJson } from '../base/plain-json.ts';
+import { stripTenantPrefixes } from '../base/tenant-names.ts';
+import type { Operation } from '../host/operations/operation.ts';
+import { notForTenants, type TenantCall } from '../host/operations/tenant-call.ts';
+import type { ConsoleNode } from './console-node.ts';
 
 /**
  * Isolates the HTTP requests of a tenant's user: returns the node as their handlers see it. Its bus has only the

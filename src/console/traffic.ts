@@ -1,4 +1,4 @@
-import type { Operation } from '../host/operations/operation.js';
+import type { Operation } from '../host/operations/operation.ts';
 
 /**
  * The API requests that count as *traffic*, because they carry messages instead of administering the cluster. They are

@@ -1,5 +1,5 @@
-import type { BusEvent } from '../cluster/bus/api.js';
-import type { JsonAffixes } from '../io/codec/json-writer.js';
+import type { BusEvent } from '../cluster/bus/api.ts';
+import type { JsonAffixes } from '../io/codec/json-writer.ts';
 
 /** Messages up to this length are not cached. Each subscription serializes them itself. */
 const sharedTextLength = 512;

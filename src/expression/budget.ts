@@ -1,9 +1,9 @@
 import { Optional } from '@marcbachmann/cel-js';
-import { createBusyRefusal } from '../base/busy-refusal.js';
-import type { Clock } from '../base/clock.js';
-import { isBytes, isMap, isPlainObject, isSet } from '../base/data.js';
-import { ClusterError } from '../base/errors.js';
-import type { WallClock } from './api.js';
+import { createBusyRefusal } from '../base/busy-refusal.ts';
+import type { Clock } from '../base/clock.ts';
+import { isBytes, isMap, isPlainObject, isSet } from '../base/data.ts';
+import { ClusterError } from '../base/errors.ts';
+import type { WallClock } from './api.ts';
 
 /**
  * `afterTurn` runs a callback after the current event loop turn. A clock without it belongs to a caller that limits its

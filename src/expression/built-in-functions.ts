@@ -2,16 +2,16 @@
  * The functions that scalebus adds to CEL, the expression language of rules, bridges and device profiles. They cover
  * rounding, geography, times, maps and binary payloads. `createEnvironment` registers them with the CEL library.
  */
-import { base64ToBytes } from '../base/base64.js';
-import { isDate, isMap } from '../base/data.js';
-import { textToTime, timeToDate, timeToText } from '../base/date-text.js';
-import { isLongInteger } from '../base/parse-json.js';
-import { bytesToText } from '../base/text.js';
-import { findEpochMs, findIsoTimeMs } from '../base/time/epoch.js';
-import type { Sliced } from '../base/time/slices.js';
-import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-heap.js';
-import { valueAt } from './value-at.js';
-import { readOffsetMs, timeMethods } from './zone-functions.js';
+import { base64ToBytes } from '../base/base64.ts';
+import { isDate, isMap } from '../base/data.ts';
+import { textToTime, timeToDate, timeToText } from '../base/date-text.ts';
+import { isLongInteger } from '../base/parse-json.ts';
+import { bytesToText } from '../base/text.ts';
+import { findEpochMs, findIsoTimeMs } from '../base/time/epoch.ts';
+import type { Sliced } from '../base/time/slices.ts';
+import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-heap.ts';
+import { valueAt } from './value-at.ts';
+import { readOffsetMs, timeMethods } from './zone-functions.ts';
 
 /**
  * Built-in functions that take plain data, like application-defined ones. A name appears once for each number of

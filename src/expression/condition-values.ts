@@ -10,11 +10,11 @@
  * (`rcall`) are `[name, receiver, arguments]`.
  */
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
-import { isShortList } from '../base/value-paths.js';
-import type { RuleMessage } from './api.js';
-import { isShort, numberOperators } from './fast-expression.js';
-import { isNode } from './metered-expression.js';
-import { valueAt } from './value-at.js';
+import { isShortList } from '../base/value-paths.ts';
+import type { RuleMessage } from './api.ts';
+import { isShort, numberOperators } from './fast-expression.ts';
+import { isNode } from './metered-expression.ts';
+import { valueAt } from './value-at.ts';
 
 /** A value that a condition has read or calculated. */
 export interface ConditionValue {

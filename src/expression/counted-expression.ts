@@ -5,11 +5,11 @@
  * are not in its type declarations.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { assert } from '../base/assert.js';
-import { isPlainObject } from '../base/data.js';
-import { errorText, readField } from '../base/errors.js';
-import type { RuleFunctions } from './api.js';
-import { isNode, listNodes } from './metered-expression.js';
+import { assert } from '../base/assert.ts';
+import { isPlainObject } from '../base/data.ts';
+import { errorText, readField } from '../base/errors.ts';
+import type { RuleFunctions } from './api.ts';
+import { isNode, listNodes } from './metered-expression.ts';
 import {
   countListing,
   failureSteps,
@@ -18,8 +18,8 @@ import {
   nodeSteps,
   operatorCosts,
   wideFieldSteps,
-} from './work-costs.js';
-import { halt, type StepCounter } from './work-meter.js';
+} from './work-costs.ts';
+import { halt, type StepCounter } from './work-meter.ts';
 
 /** The internal evaluator of cel-js. Each environment has its own, and every AST node is evaluated through it. */
 export interface Evaluator {

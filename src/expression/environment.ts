@@ -1,10 +1,10 @@
 import { Environment } from '@marcbachmann/cel-js';
-import { ClusterError, errorText } from '../base/errors.js';
-import { isThenable } from '../base/thenable.js';
-import type { RuleFunctions } from './api.js';
-import { dataFunctions, typedFunctions } from './built-in-functions.js';
-import { toData } from './plain-values.js';
-import { matchesFunction } from './parse-expression.js';
+import { ClusterError, errorText } from '../base/errors.ts';
+import { isThenable } from '../base/thenable.ts';
+import type { RuleFunctions } from './api.ts';
+import { dataFunctions, typedFunctions } from './built-in-functions.ts';
+import { toData } from './plain-values.ts';
+import { matchesFunction } from './parse-expression.ts';
 
 export interface EnvironmentOptions {
   /** Selects the operator overloads: `profiles` for device profiles, and `rules` for rules and bridges. */

@@ -1,6 +1,6 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
-import { ClusterError, withoutCode } from '../base/errors.js';
-import type { Sliced } from '../base/time/slices.js';
+import { ClusterError, withoutCode } from '../base/errors.ts';
+import type { Sliced } from '../base/time/slices.ts';
 import type {
   CompileLater,
   SourceText,
@@ -9,13 +9,13 @@ import type {
   RuleValue,
   SourcePosition,
   WallClock,
-} from './api.js';
-import { type Budget, errorSteps } from './budget.js';
-import { countExpression } from './counted-expression.js';
-import { createEnvironment } from './environment.js';
-import { collectNames, compileFast, type FastValue, isShort } from './fast-expression.js';
-import { explainMistake, findDate, repairSpaces } from './expression-mistakes.js';
-import { findUnmetered, meterExpression } from './metered-expression.js';
+} from './api.ts';
+import { type Budget, errorSteps } from './budget.ts';
+import { countExpression } from './counted-expression.ts';
+import { createEnvironment } from './environment.ts';
+import { collectNames, compileFast, type FastValue, isShort } from './fast-expression.ts';
+import { explainMistake, findDate, repairSpaces } from './expression-mistakes.ts';
+import { findUnmetered, meterExpression } from './metered-expression.ts';
 import {
   toMissingFieldFinder,
   listReadProperties,
@@ -24,10 +24,10 @@ import {
   toPartialCondition,
   toPreviousPropertyTest,
   type UnknownIf,
-} from './missing-fields.js';
-import { type Instrument, parseExpression } from './parse-expression.js';
-import { runCounted, runInCelJs, runWithPauses } from './run-expression.js';
-import type { WorkMeter } from './work-meter.js';
+} from './missing-fields.ts';
+import { type Instrument, parseExpression } from './parse-expression.ts';
+import { runCounted, runInCelJs, runWithPauses } from './run-expression.ts';
+import type { WorkMeter } from './work-meter.ts';
 
 /** The names, functions and limits that apply to the expressions of one rule or bridge. */
 export interface ExpressionScope {

@@ -1,5 +1,5 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
-import type { RuleMessage } from './api.js';
+import type { RuleMessage } from './api.ts';
 
 /**
  * Returns the same result as cel-js would, or `undefined`. The caller then falls back to cel-js, which also produces

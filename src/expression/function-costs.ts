@@ -2,9 +2,9 @@
  * The worst-case costs of CEL functions, in abstract steps. They are charged to a tenant's budget before each call, so
  * that the rules of one tenant cannot monopolise the CPU of a node.
  */
-import { isBytes } from '../base/data.js';
-import { charactersPerStep, errorSteps } from './budget.js';
-import { ownTimeMethods } from './zone-functions.js';
+import { isBytes } from '../base/data.ts';
+import { charactersPerStep, errorSteps } from './budget.ts';
+import { ownTimeMethods } from './zone-functions.ts';
 
 /**
  * Returns the steps that a call costs in addition to the sizes of its arguments and its result. The receiver of a

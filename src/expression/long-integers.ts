@@ -1,6 +1,6 @@
 import type { Environment } from '@marcbachmann/cel-js';
-import { isLongInteger } from '../base/parse-json.js';
-import { numberOperators } from './fast-expression.js';
+import { isLongInteger } from '../base/parse-json.ts';
+import { numberOperators } from './fast-expression.ts';
 
 /**
  * Returns a clone of a CEL environment whose numeric operators also accept integers above 2^53, which messages carry as

@@ -4,11 +4,11 @@
  * tenant's `Budget`, which counts work in abstract steps and throws when they run out.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { assert, must } from '../base/assert.js';
-import { errorText } from '../base/errors.js';
-import { copyText } from '../base/text.js';
-import { type Budget, charactersPerStep, errorSteps } from './budget.js';
-import { functionCosts, measurePattern } from './function-costs.js';
+import { assert, must } from '../base/assert.ts';
+import { errorText } from '../base/errors.ts';
+import { copyText } from '../base/text.ts';
+import { type Budget, charactersPerStep, errorSteps } from './budget.ts';
+import { functionCosts, measurePattern } from './function-costs.ts';
 
 const typeDepthMax = 3;
 const patternSizeMax = 2000;

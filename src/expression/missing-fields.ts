@@ -15,13 +15,13 @@
  * are `[name, receiver, arguments]`.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { ClusterError, readField } from '../base/errors.js';
-import { hasFields } from '../base/value-paths.js';
-import type { RuleMessage, RuleValue } from './api.js';
-import { firstLine } from './environment.js';
-import { blankStringLiterals } from './expression-mistakes.js';
-import { isNode } from './metered-expression.js';
-import { valueAt } from './value-at.js';
+import { ClusterError, readField } from '../base/errors.ts';
+import { hasFields } from '../base/value-paths.ts';
+import type { RuleMessage, RuleValue } from './api.ts';
+import { firstLine } from './environment.ts';
+import { blankStringLiterals } from './expression-mistakes.ts';
+import { isNode } from './metered-expression.ts';
+import { valueAt } from './value-at.ts';
 
 /** A condition that returns `undefined` for unknown. */
 export type PartialCondition = RuleValue<boolean | undefined>;

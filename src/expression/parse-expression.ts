@@ -4,12 +4,12 @@
  * on a string operand is retried, in case the string is an integer above 2^53.
  */
 import type { ASTNode, Environment, ParseResult } from '@marcbachmann/cel-js';
-import { errorText } from '../base/errors.js';
-import { ownTimestamp } from './built-in-functions.js';
-import { withLongIntegers } from './long-integers.js';
-import { isNode } from './metered-expression.js';
-import { toPattern } from './patterns.js';
-import { findOwnTimeMethod } from './zone-functions.js';
+import { errorText } from '../base/errors.ts';
+import { ownTimestamp } from './built-in-functions.ts';
+import { withLongIntegers } from './long-integers.ts';
+import { isNode } from './metered-expression.ts';
+import { toPattern } from './patterns.ts';
+import { findOwnTimeMethod } from './zone-functions.ts';
 
 /**
  * Internal name to which calls of `matches` are rewritten, because cel-js does not allow its own `matches` to be

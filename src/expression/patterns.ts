@@ -3,8 +3,8 @@
  * backtracking in JavaScript's engine can block the node.
  */
 import { RE2JS } from 're2js';
-import { BoundedMap } from '../base/collections/bounded-map.js';
-import { errorText } from '../base/errors.js';
+import { BoundedMap } from '../base/collections/bounded-map.ts';
+import { errorText } from '../base/errors.ts';
 
 /** A compiled regular expression of `matches()`. */
 export interface Pattern {

@@ -1,7 +1,7 @@
 /** Converts between the plain data of messages and the values of cel-js, the library that evaluates CEL expressions. */
 import { Optional } from '@marcbachmann/cel-js';
-import { isDate, isMap, isPlainObject, isSet } from '../base/data.js';
-import { ClusterError } from '../base/errors.js';
+import { isDate, isMap, isPlainObject, isSet } from '../base/data.ts';
+import { ClusterError } from '../base/errors.ts';
 
 /** A plain object. */
 export type Fields = Readonly<Record<string, unknown>>;

@@ -3,16 +3,16 @@
  * `ExpressionCompiler` chooses among the exported functions. Work is measured in abstract steps. A sliced evaluation is
  * a generator that pauses regularly, so that long work does not block the event loop.
  */
-import { ClusterError } from '../base/errors.js';
-import type { Sliced } from '../base/time/slices.js';
-import { hasFields } from '../base/value-paths.js';
-import type { RuleMessage, RuleValue, WallClock } from './api.js';
-import { firstLine } from './environment.js';
-import { runtimeHint } from './expression-mistakes.js';
-import { toData, toReadable } from './plain-values.js';
-import { SlicedEvaluation, type SlicedExpression } from './sliced-evaluation.js';
-import { countParts, failureSteps } from './work-costs.js';
-import { type StepCounter, WorkMeter } from './work-meter.js';
+import { ClusterError } from '../base/errors.ts';
+import type { Sliced } from '../base/time/slices.ts';
+import { hasFields } from '../base/value-paths.ts';
+import type { RuleMessage, RuleValue, WallClock } from './api.ts';
+import { firstLine } from './environment.ts';
+import { runtimeHint } from './expression-mistakes.ts';
+import { toData, toReadable } from './plain-values.ts';
+import { SlicedEvaluation, type SlicedExpression } from './sliced-evaluation.ts';
+import { countParts, failureSteps } from './work-costs.ts';
+import { type StepCounter, WorkMeter } from './work-meter.ts';
 
 type Run = (context: Record<string, unknown>) => unknown;
 

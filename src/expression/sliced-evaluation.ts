@@ -1,10 +1,10 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
-import type { ClusterError } from '../base/errors.js';
-import type { Sliced } from '../base/time/slices.js';
-import { shareOfHeap } from '../base/heap-table.js';
-import { readHeapLimit } from '../io/nodejs/read-heap.js';
-import type { RuleFunctions } from './api.js';
-import { readJsonInSlices } from './built-in-functions.js';
+import type { ClusterError } from '../base/errors.ts';
+import type { Sliced } from '../base/time/slices.ts';
+import { shareOfHeap } from '../base/heap-table.ts';
+import { readHeapLimit } from '../io/nodejs/read-heap.ts';
+import type { RuleFunctions } from './api.ts';
+import { readJsonInSlices } from './built-in-functions.ts';
 import {
   beforeFirstRun,
   countOperations,
@@ -14,12 +14,12 @@ import {
   type Handler,
   prepareEvaluator,
   wrapHandler,
-} from './counted-expression.js';
-import { withLongIntegers } from './long-integers.js';
-import { listNodes } from './metered-expression.js';
-import { mayNeedLongIntegers, parseWith } from './parse-expression.js';
-import { countListing, nodeSteps } from './work-costs.js';
-import { halt, type StepCounter, toTooLarge, type WorkMeter } from './work-meter.js';
+} from './counted-expression.ts';
+import { withLongIntegers } from './long-integers.ts';
+import { listNodes } from './metered-expression.ts';
+import { mayNeedLongIntegers, parseWith } from './parse-expression.ts';
+import { countListing, nodeSteps } from './work-costs.ts';
+import { halt, type StepCounter, toTooLarge, type WorkMeter } from './work-meter.ts';
 
 /** The source of an expression, with everything that is needed to parse and run it. */
 export interface SlicedExpression {

@@ -1,7 +1,7 @@
-import { ClusterError } from '../base/errors.js';
-import { findTopicError, topicSegment } from '../base/topic.js';
-import type { SourceText, ReportError, RuleMessage, RuleValue } from './api.js';
-import type { ExpressionCompiler } from './expression-compiler.js';
+import { ClusterError } from '../base/errors.ts';
+import { findTopicError, topicSegment } from '../base/topic.ts';
+import type { SourceText, ReportError, RuleMessage, RuleValue } from './api.ts';
+import type { ExpressionCompiler } from './expression-compiler.ts';
 
 /**
  * Compiles templates, which are strings that may contain `{expressions}`, such as `/alarm/{device}`. In a topic, the

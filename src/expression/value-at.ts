@@ -1,4 +1,4 @@
-import { isMap } from '../base/data.js';
+import { isMap } from '../base/data.ts';
 
 /**
  * Returns the value at a path such as `ENERGY.Power.0`, or `null` if there is none. A field name may itself contain

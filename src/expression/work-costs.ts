@@ -5,10 +5,10 @@
  * the worst case.
  */
 import { Optional } from '@marcbachmann/cel-js';
-import { must } from '../base/assert.js';
-import { functionCosts } from './function-costs.js';
-import { type Fields, isFields } from './plain-values.js';
-import { ownTimeMethods } from './zone-functions.js';
+import { must } from '../base/assert.ts';
+import { functionCosts } from './function-costs.ts';
+import { type Fields, isFields } from './plain-values.ts';
+import { ownTimeMethods } from './zone-functions.ts';
 
 /**
  * Returns the steps that a call costs. Counting may stop above `stepsMax`. The receiver of a method is the first value.

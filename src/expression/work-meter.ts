@@ -1,5 +1,5 @@
-import { ClusterError } from '../base/errors.js';
-import type { Sliced } from '../base/time/slices.js';
+import { ClusterError } from '../base/errors.ts';
+import type { Sliced } from '../base/time/slices.ts';
 
 /** Counts the work of a CEL expression in abstract steps, whose costs are in `work-costs.ts`. */
 export interface StepCounter {

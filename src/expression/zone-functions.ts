@@ -2,9 +2,9 @@
  * CEL methods that read the parts of a time in a time zone. They replace those of cel-js, which convert through the
  * machine's local time and so give wrong results around its daylight saving changes.
  */
-import { BoundedMap } from '../base/collections/bounded-map.js';
-import { timeToDate } from '../base/date-text.js';
-import { zoneToOffsets } from '../base/time/zone-offsets.js';
+import { BoundedMap } from '../base/collections/bounded-map.ts';
+import { timeToDate } from '../base/date-text.ts';
+import { zoneToOffsets } from '../base/time/zone-offsets.ts';
 
 /**
  * Cache of the offset function of each zone. Loading a zone is slow, and the cache is bounded because the name can come

@@ -1,10 +1,10 @@
-import type { Clock } from '../base/clock.js';
-import type { Logger } from '../base/logger.js';
-import { stripTenantPrefixes } from '../base/tenant-names.js';
-import { type AuditEntry, type AuditHost, type AuditKind, AuditStore } from './audit-store.js';
-import { type AuditSubject, subjectPartMax } from './operations/audit-rule.js';
-import { LimitedLog } from '../base/limited-log.js';
-import { Listeners, type Unlisten } from '../base/listeners.js';
+import type { Clock } from '../base/clock.ts';
+import type { Logger } from '../base/logger.ts';
+import { stripTenantPrefixes } from '../base/tenant-names.ts';
+import { type AuditEntry, type AuditHost, type AuditKind, AuditStore } from './audit-store.ts';
+import { type AuditSubject, subjectPartMax } from './operations/audit-rule.ts';
+import { LimitedLog } from '../base/limited-log.ts';
+import { Listeners, type Unlisten } from '../base/listeners.ts';
 
 /** Input of `AuditLog.record`. If `subject` is a list, each of its strings gets its own entry. */
 export type AuditChange = Omit<AuditEntry, 'atMs' | 'node' | 'subject'> & {

@@ -1,9 +1,9 @@
-import { after, type CancelTimer } from '../base/clock.js';
-import { readField } from '../base/errors.js';
-import { WarningLog } from '../base/warning-log.js';
-import { bytesToText, textToBytes } from '../base/text.js';
-import type { StateChange, StateStore } from '../io/storage/state-store.js';
-import type { HostNode } from './host-node.js';
+import { after, type CancelTimer } from '../base/clock.ts';
+import { readField } from '../base/errors.ts';
+import { WarningLog } from '../base/warning-log.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
+import type { StateChange, StateStore } from '../io/storage/state-store.ts';
+import type { HostNode } from './host-node.ts';
 
 /** An attempted change or login. It never contains values or passwords. */
 export interface AuditEntry {

@@ -9,7 +9,7 @@
  * be dead, minimal nodes (`scalebus/core`) and nodes without a link. Guests, which connect without joining the cluster,
  * are in neither list.
  */
-import type { ServiceInstance } from '../cluster/rpc/api.js';
+import type { ServiceInstance } from '../cluster/rpc/api.ts';
 
 /** An instance of a service, or a member. */
 type Candidate = { readonly node: string } | { readonly name: string };

@@ -1,4 +1,4 @@
-import { declareGauge } from '../io/metrics/declared-metric.js';
+import { declareGauge } from '../io/metrics/declared-metric.ts';
 
 /** The metrics of the clock of a node. */
 export const clockMetrics = {

@@ -1,17 +1,17 @@
-import { type IncomingStream, type Link, type Links, streamErrorCodes, type StreamSink } from '../cluster/link/api.js';
-import { ignoringSink } from '../cluster/link/machine/ignoring-sink.js';
-import { findAddress } from '../base/address.js';
-import { emptyBytes } from '../base/bytes.js';
-import { after, type Clock } from '../base/clock.js';
-import { bytesToText, textToBytes } from '../base/text.js';
-import { Alarm } from '../base/time/alarm.js';
-import { clockChecks, majorityMs, readMachineMs } from '../base/time/cautious-time.js';
-import { ClockCheck, type ClockError, farJumpMs, timestampSkewMsMax, probationMs } from '../base/time/clock-check.js';
-import { nextOnGrid } from '../base/time/grid.js';
-import { clockMetrics } from './clock-metrics.js';
-import { type Concern, healthOf } from './node-health.js';
-import type { NodeEnvironment } from './environment.js';
-import type { FeatureHost } from './feature.js';
+import { type IncomingStream, type Link, type Links, streamErrorCodes, type StreamSink } from '../cluster/link/api.ts';
+import { ignoringSink } from '../cluster/link/machine/ignoring-sink.ts';
+import { findAddress } from '../base/address.ts';
+import { emptyBytes } from '../base/bytes.ts';
+import { after, type Clock } from '../base/clock.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
+import { Alarm } from '../base/time/alarm.ts';
+import { clockChecks, majorityMs, readMachineMs } from '../base/time/cautious-time.ts';
+import { ClockCheck, type ClockError, farJumpMs, timestampSkewMsMax, probationMs } from '../base/time/clock-check.ts';
+import { nextOnGrid } from '../base/time/grid.ts';
+import { clockMetrics } from './clock-metrics.ts';
+import { type Concern, healthOf } from './node-health.ts';
+import type { NodeEnvironment } from './environment.ts';
+import type { FeatureHost } from './feature.ts';
 
 /** The capability with which a node announces on its links that it responds to time requests. */
 export const clockCapability = 'clock';

@@ -1,17 +1,17 @@
-import { ClusterError, readField } from '../base/errors.js';
-import { bytesToText, textToBytes } from '../base/text.js';
-import { every } from '../base/time/every.js';
-import type { LinkPeer, Links } from '../cluster/link/api.js';
-import type { StateStore } from '../io/storage/state-store.js';
+import { ClusterError, readField } from '../base/errors.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
+import { every } from '../base/time/every.ts';
+import type { LinkPeer, Links } from '../cluster/link/api.ts';
+import type { StateStore } from '../io/storage/state-store.ts';
 import {
   type DirectoryIdentity,
   findIdentity,
   identityTable,
   identityToTrait,
   isCloneOf,
-} from './directory-identity.js';
-import type { FeatureHost } from './feature.js';
-import { perNode } from './host-of.js';
+} from './directory-identity.ts';
+import type { FeatureHost } from './feature.ts';
+import { perNode } from './host-of.ts';
 
 /** The identity as the directory stores it. */
 interface StoredIdentity extends DirectoryIdentity {

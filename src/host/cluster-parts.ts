@@ -1,13 +1,13 @@
-import type { ZoneOf } from './zones.js';
-import type { FeatureBus } from '../cluster/bus/built-in-bus.js';
-import type { LinkManager } from '../cluster/link/link-manager.js';
-import type { Membership } from '../cluster/membership/api.js';
-import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
-import type { NodeContexts } from '../cluster/rpc/node-contexts.js';
-import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
-import type { SharedTable } from '../cluster/table/api.js';
-import type { EchoSocket } from '../io/transport/echo-socket.js';
-import type { GuessLimit } from '../cluster/access/guess-limit.js';
+import type { ZoneOf } from './zones.ts';
+import type { FeatureBus } from '../cluster/bus/built-in-bus.ts';
+import type { LinkManager } from '../cluster/link/link-manager.ts';
+import type { Membership } from '../cluster/membership/api.ts';
+import type { KeyRing } from '../cluster/membership/machine/gossip-keys.ts';
+import type { NodeContexts } from '../cluster/rpc/node-contexts.ts';
+import type { RpcManager } from '../cluster/rpc/rpc-manager.ts';
+import type { SharedTable } from '../cluster/table/api.ts';
+import type { EchoSocket } from '../io/transport/echo-socket.ts';
+import type { GuessLimit } from '../cluster/access/guess-limit.ts';
 
 /**
  * The components that connect a node to the cluster. Features are built on them. In a `SharedTable`, each node writes

@@ -1,10 +1,10 @@
-import { base64ToBytes, bytesToBase64 } from '../base/base64.js';
-import { ClusterError } from '../base/errors.js';
-import { Listeners } from '../base/listeners.js';
-import type { Logger } from '../base/logger.js';
-import type { Cipher, Secrets } from '../base/secrets.js';
-import { bytesToText, textToBytes } from '../base/text.js';
-import type { NodeHealth } from './node-health.js';
+import { base64ToBytes, bytesToBase64 } from '../base/base64.ts';
+import { ClusterError } from '../base/errors.ts';
+import { Listeners } from '../base/listeners.ts';
+import type { Logger } from '../base/logger.ts';
+import type { Cipher, Secrets } from '../base/secrets.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
+import type { NodeHealth } from './node-health.ts';
 
 export interface DataKeysDeps {
   readonly nodeName: string;

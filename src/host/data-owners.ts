@@ -8,10 +8,10 @@
  * histories and the like therefore queries `DataOwners` before it deletes anything. See
  * docs/decisions/0142-grace-period.md.
  */
-import type { Clock } from '../base/clock.js';
-import { cautiousMs } from '../base/time/cautious-time.js';
-import { perNode } from './host-of.js';
-import type { RetentionLimits } from './resource-kind.js';
+import type { Clock } from '../base/clock.ts';
+import { cautiousMs } from '../base/time/cautious-time.ts';
+import { perNode } from './host-of.ts';
+import type { RetentionLimits } from './resource-kind.ts';
 
 /** Grace period: how long data stays on disk after a commit has discarded it. */
 export const graceMs = 86_400_000;

@@ -3,7 +3,7 @@
  * an original and its *clone*. They would act as the same voter and the same replicas, so only one of them may run.
  * Nodes announce the identity in the handshake of their links. See docs/decisions/0175-clones.md.
  */
-import { traitPrefix } from '../cluster/link/api.js';
+import { traitPrefix } from '../cluster/link/api.ts';
 
 /** State table that holds the identity. */
 export const identityTable = 'identity-1';

@@ -1,23 +1,23 @@
-import type { HostResolver } from '../io/transport/host-resolver.js';
-import type { Clock } from '../base/clock.js';
-import type { WireVersions } from '../base/limits.js';
-import type { Logger } from '../base/logger.js';
-import type { Random } from '../base/random.js';
-import type { Compressor } from '../io/codec/compressor.js';
-import type { Connections } from '../io/transport/connections.js';
-import type { Datagrams } from '../io/transport/datagrams.js';
-import type { UnreadBytes } from '../io/transport/unread-bytes.js';
-import type { ProcessUsage } from '../io/metrics/process-usage.js';
-import type { CpuThrottling } from '../io/nodejs/read-throttling.js';
-import type { Metrics } from '../io/metrics/api.js';
-import type { ProcessFacts } from '../base/process-info.js';
-import type { Cipher, Scrypt, Secrets } from '../base/secrets.js';
-import type { DiskHeadroom, DiskSpeed } from '../io/storage/disk-watch.js';
-import type { DirectoryPause } from '../io/storage/snapshot-files.js';
-import type { DiskSpace } from '../io/storage/files.js';
-import type { NodeStorage } from '../io/storage/api.js';
-import type { HeapReading } from '../cluster/access/heap-guard.js';
-import type { MemoryReading } from '../cluster/access/memory-guard.js';
+import type { HostResolver } from '../io/transport/host-resolver.ts';
+import type { Clock } from '../base/clock.ts';
+import type { WireVersions } from '../base/limits.ts';
+import type { Logger } from '../base/logger.ts';
+import type { Random } from '../base/random.ts';
+import type { Compressor } from '../io/codec/compressor.ts';
+import type { Connections } from '../io/transport/connections.ts';
+import type { Datagrams } from '../io/transport/datagrams.ts';
+import type { UnreadBytes } from '../io/transport/unread-bytes.ts';
+import type { ProcessUsage } from '../io/metrics/process-usage.ts';
+import type { CpuThrottling } from '../io/nodejs/read-throttling.ts';
+import type { Metrics } from '../io/metrics/api.ts';
+import type { ProcessFacts } from '../base/process-info.ts';
+import type { Cipher, Scrypt, Secrets } from '../base/secrets.ts';
+import type { DiskHeadroom, DiskSpeed } from '../io/storage/disk-watch.ts';
+import type { DirectoryPause } from '../io/storage/snapshot-files.ts';
+import type { DiskSpace } from '../io/storage/files.ts';
+import type { NodeStorage } from '../io/storage/api.ts';
+import type { HeapReading } from '../cluster/access/heap-guard.ts';
+import type { MemoryReading } from '../cluster/access/memory-guard.ts';
 
 /** Everything that a node takes from its machine. `createNode()` passes the real one, the simulator a simulated one. */
 export interface NodeEnvironment {

@@ -4,15 +4,15 @@
  * reaches the node and other features through `FeatureHost`. "Earlier" and "later" features refer to the order of the
  * list in `src/node/features.ts`, in which a feature may import only those before it.
  */
-import type { CancelToken } from '../base/cancel.js';
-import type { ClusterError } from '../base/errors.js';
-import { loadOnce } from '../base/load-once.js';
-import type { Unlisten } from '../base/listeners.js';
-import type { ClusterParts } from './cluster-parts.js';
-import type { NodeEnvironment, OpenStorage } from './environment.js';
-import type { HostNode } from './host-node.js';
-import type { DocumentKind, ResourceKind } from './resource-kind.js';
-import type { FeatureEntry } from './operations/operation.js';
+import type { CancelToken } from '../base/cancel.ts';
+import type { ClusterError } from '../base/errors.ts';
+import { loadOnce } from '../base/load-once.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import type { ClusterParts } from './cluster-parts.ts';
+import type { NodeEnvironment, OpenStorage } from './environment.ts';
+import type { HostNode } from './host-node.ts';
+import type { DocumentKind, ResourceKind } from './resource-kind.ts';
+import type { FeatureEntry } from './operations/operation.ts';
 
 /** The node as a feature sees it. `Options` is the part of the node's validated options that the feature reads. */
 export interface FeatureHost<Options = unknown> extends HostNode {

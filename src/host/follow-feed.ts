@@ -1,10 +1,10 @@
-import type { Followers } from '../cluster/bus/followers.js';
-import type { Clock } from '../base/clock.js';
-import { WindowLimit } from '../base/time/rate-limit.js';
-import type { BusApi } from '../cluster/bus/api.js';
-import type { Metrics } from '../io/metrics/api.js';
-import { traceTopicHeader } from '../io/metrics/tracing.js';
-import { telemetryMetrics } from './telemetry-metrics.js';
+import type { Followers } from '../cluster/bus/followers.ts';
+import type { Clock } from '../base/clock.ts';
+import { WindowLimit } from '../base/time/rate-limit.ts';
+import type { BusApi } from '../cluster/bus/api.ts';
+import type { Metrics } from '../io/metrics/api.ts';
+import { traceTopicHeader } from '../io/metrics/tracing.ts';
+import { telemetryMetrics } from './telemetry-metrics.ts';
 
 export interface FeedDeps {
   readonly bus: Pick<BusApi, 'publish'> & { readonly followers: Followers };

@@ -1,12 +1,12 @@
-import type { CancelTimer } from '../base/clock.js';
-import { LimitedLog } from '../base/limited-log.js';
-import type { Unlisten } from '../base/listeners.js';
-import { bytesToText, textToBytes } from '../base/text.js';
-import { onGrid } from '../base/time/grid.js';
-import { outsideCalls } from '../cluster/rpc/call-scope.js';
-import type { StateTable } from '../io/storage/state-store.js';
-import { createExemptTable } from '../io/storage/state/exempt-table.js';
-import type { HostNode } from './host-node.js';
+import type { CancelTimer } from '../base/clock.ts';
+import { LimitedLog } from '../base/limited-log.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
+import { onGrid } from '../base/time/grid.ts';
+import { outsideCalls } from '../cluster/rpc/call-scope.ts';
+import type { StateTable } from '../io/storage/state-store.ts';
+import { createExemptTable } from '../io/storage/state/exempt-table.ts';
+import type { HostNode } from './host-node.ts';
 
 type MapNode = Pick<HostNode, 'name' | 'rpc' | 'parts'>;
 

@@ -1,6 +1,6 @@
-import { findTenant } from '../base/tenant-names.js';
-import type { HealthFinding } from './node-health.js';
-import type { Lag } from './lag.js';
+import { findTenant } from '../base/tenant-names.ts';
+import type { HealthFinding } from './node-health.ts';
+import type { Lag } from './lag.ts';
 
 type QueueLength = Omit<Lag, 'oldestMs'>;
 

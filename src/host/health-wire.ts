@@ -1,7 +1,7 @@
 /** Descriptors ("wires") of the RPC methods that return the health findings of one node. */
-import { call } from '../cluster/rpc/contract.js';
-import type { Notice, RaisedConcern } from './node-health.js';
-import { defineWire, idempotent } from './operations/wire.js';
+import { call } from '../cluster/rpc/contract.ts';
+import type { Notice, RaisedConcern } from './node-health.ts';
+import { defineWire, idempotent } from './operations/wire.ts';
 
 /** Returns the warnings of a node, even without a registry. Earlier releases do not have this method. */
 export const warningsWire = defineWire(

@@ -1,10 +1,10 @@
 import type { Observable } from 'rxjs';
-import type { EventBus } from '../cluster/bus/event-bus.js';
-import type { ClusterWatch, Member } from '../cluster/membership/api.js';
-import type { MembersEvent } from '../cluster/membership/members-stream.js';
-import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
-import type { HostParts } from './host-parts.js';
-import type { Startup } from './startup.js';
+import type { EventBus } from '../cluster/bus/event-bus.ts';
+import type { ClusterWatch, Member } from '../cluster/membership/api.ts';
+import type { MembersEvent } from '../cluster/membership/members-stream.ts';
+import type { RpcManager } from '../cluster/rpc/rpc-manager.ts';
+import type { HostParts } from './host-parts.ts';
+import type { Startup } from './startup.ts';
 
 /** The state of a node. `idle`: not started. `stopped`: it cannot start again. */
 export type NodeState = 'idle' | 'starting' | 'running' | 'stopping' | 'stopped';

@@ -2,9 +2,9 @@
  * Gives access to a node's *host* from its public object. The host is the internal `FeatureHost`, which has the node's
  * options, environment and features.
  */
-import { ClusterError } from '../base/errors.js';
-import type { FeatureHost } from './feature.js';
-import type { HostNode } from './host-node.js';
+import { ClusterError } from '../base/errors.ts';
+import type { FeatureHost } from './feature.ts';
+import type { HostNode } from './host-node.ts';
 
 /**
  * The field of `node.parts` that holds the host. The symbol is global, because a process may have loaded this package

@@ -1,15 +1,15 @@
-import type { Clock } from '../base/clock.js';
-import type { Unlisten } from '../base/listeners.js';
-import type { Logger } from '../base/logger.js';
-import type { Random } from '../base/random.js';
-import type { Access } from '../cluster/access/api.js';
-import type { Connections } from '../io/transport/connections.js';
-import type { Datagrams } from '../io/transport/datagrams.js';
-import type { UnreadBytes } from '../io/transport/unread-bytes.js';
-import type { ReleasableView } from '../base/payload-view.js';
-import type { Links } from '../cluster/link/api.js';
-import type { Metrics } from '../io/metrics/api.js';
-import type { NodeStorage } from '../io/storage/api.js';
+import type { Clock } from '../base/clock.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import type { Logger } from '../base/logger.ts';
+import type { Random } from '../base/random.ts';
+import type { Access } from '../cluster/access/api.ts';
+import type { Connections } from '../io/transport/connections.ts';
+import type { Datagrams } from '../io/transport/datagrams.ts';
+import type { UnreadBytes } from '../io/transport/unread-bytes.ts';
+import type { ReleasableView } from '../base/payload-view.ts';
+import type { Links } from '../cluster/link/api.ts';
+import type { Metrics } from '../io/metrics/api.ts';
+import type { NodeStorage } from '../io/storage/api.ts';
 
 /**
  * The facilities that a node provides to every feature and module. Applications see them as `node.parts`, so this type

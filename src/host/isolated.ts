@@ -1,6 +1,6 @@
-import { readField } from '../base/errors.js';
-import type { HostNode } from './host-node.js';
-import { hostOf } from './host-of.js';
+import { readField } from '../base/errors.ts';
+import type { HostNode } from './host-node.ts';
+import { hostOf } from './host-of.ts';
 
 /**
  * Whether the node has the option `isolated`, with which it has no effect on outside systems: for example, HTTP

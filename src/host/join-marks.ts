@@ -3,9 +3,9 @@
  * If a new node without that option joins a cluster that has it, it could acknowledge reports that nothing stores, so
  * it refuses clients. The marks keep that decision across restarts, when the other nodes may be offline.
  */
-import { emptyBytes } from '../base/bytes.js';
-import { readField } from '../base/errors.js';
-import type { FeatureHost } from './feature.js';
+import { emptyBytes } from '../base/bytes.ts';
+import { readField } from '../base/errors.ts';
+import type { FeatureHost } from './feature.ts';
 
 /** State table that holds the marks. */
 export const joinTable = 'joined-1';

@@ -1,9 +1,9 @@
-import type { CancelTimer, Clock } from '../base/clock.js';
-import { onGrid } from '../base/time/grid.js';
-import type { Metrics } from '../io/metrics/api.js';
-import { declareGauge } from '../io/metrics/declared-metric.js';
-import { noMetrics } from '../io/metrics/no-metrics.js';
-import type { Lag } from './lag.js';
+import type { CancelTimer, Clock } from '../base/clock.ts';
+import { onGrid } from '../base/time/grid.ts';
+import type { Metrics } from '../io/metrics/api.ts';
+import { declareGauge } from '../io/metrics/declared-metric.ts';
+import { noMetrics } from '../io/metrics/no-metrics.ts';
+import type { Lag } from './lag.ts';
 
 const lagMetrics = {
   /**

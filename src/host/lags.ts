@@ -1,13 +1,13 @@
-import type { CancelTimer, Clock } from '../base/clock.js';
-import type { Unlisten } from '../base/listeners.js';
-import { onGrid } from '../base/time/grid.js';
-import { endsInTime } from '../base/time/waiting.js';
-import { healthOf, type HealthFinding } from './node-health.js';
-import { backlogsToNotices, GrowingBacklogs, samplePeriodMs } from './growing-backlogs.js';
-import { type Lag, mergeLags } from './lag.js';
-import { perNode } from './host-of.js';
-import { exportLagMetrics } from './lag-metrics.js';
-import type { Metrics } from '../io/metrics/api.js';
+import type { CancelTimer, Clock } from '../base/clock.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import { onGrid } from '../base/time/grid.ts';
+import { endsInTime } from '../base/time/waiting.ts';
+import { healthOf, type HealthFinding } from './node-health.ts';
+import { backlogsToNotices, GrowingBacklogs, samplePeriodMs } from './growing-backlogs.ts';
+import { type Lag, mergeLags } from './lag.ts';
+import { perNode } from './host-of.ts';
+import { exportLagMetrics } from './lag-metrics.ts';
+import type { Metrics } from '../io/metrics/api.ts';
 
 /** The part of a lag that its source knows synchronously. */
 export interface PartialLag extends Omit<Lag, 'oldestMs'> {

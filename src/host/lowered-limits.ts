@@ -1,4 +1,4 @@
-import type { DataLoss, RetentionLimits } from './resource-kind.js';
+import type { DataLoss, RetentionLimits } from './resource-kind.ts';
 
 /**
  * Describes the data that is lost when a change of a resource lowers its retention limits, so that the user sees it

@@ -2,9 +2,9 @@
  * Capabilities: strings that a node announces in the hello message of each link, so that its peers know how it is set
  * up and what its release supports.
  */
-import { traitPrefix } from '../cluster/link/api.js';
-import { byHello, findMissingCapability } from './capabilities.js';
-import type { ClusterParts } from './cluster-parts.js';
+import { traitPrefix } from '../cluster/link/api.ts';
+import { byHello, findMissingCapability } from './capabilities.ts';
+import type { ClusterParts } from './cluster-parts.ts';
 
 /** Announced by a node with a data directory. Its services would reveal this too, but only later in its start. */
 export const dataDirectoryCapability: string = `${traitPrefix}data-folder`;

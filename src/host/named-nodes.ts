@@ -1,4 +1,4 @@
-import { readField } from '../base/errors.js';
+import { readField } from '../base/errors.ts';
 
 /**
  * Counts the members that a node's `nodes` or `seeds` option lists, including the node itself, whose address is

@@ -1,5 +1,5 @@
-import { AuditLog } from './audit-log.js';
-import { perNode } from './host-of.js';
+import { AuditLog } from './audit-log.ts';
+import { perNode } from './host-of.ts';
 
 /**
  * Returns the audit log of a node. Its consoles and its guests (programs that connect without joining, such as the

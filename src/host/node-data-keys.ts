@@ -1,8 +1,8 @@
-import { readField } from '../base/errors.js';
-import { healthOf } from './node-health.js';
-import { DataKeys } from './data-keys.js';
-import type { HostNode } from './host-node.js';
-import { perNode } from './host-of.js';
+import { readField } from '../base/errors.ts';
+import { healthOf } from './node-health.ts';
+import { DataKeys } from './data-keys.ts';
+import type { HostNode } from './host-node.ts';
+import { perNode } from './host-of.ts';
 
 /** The keys with which a node encrypts the secrets that it stores. */
 export const dataKeysOf: (node: Pick<HostNode, 'parts'>) => DataKeys = perNode('data keys', (host) => {

@@ -1,6 +1,6 @@
-import { beginOutsideCalls } from '../cluster/rpc/call-scope.js';
-import { must } from '../base/assert.js';
-import { ClusterError } from '../base/errors.js';
+import { beginOutsideCalls } from '../cluster/rpc/call-scope.ts';
+import { must } from '../base/assert.ts';
+import { ClusterError } from '../base/errors.ts';
 import type {
   ExtensionPoint,
   Feature,
@@ -9,8 +9,8 @@ import type {
   KindContext,
   RunningFeature,
   StopStage,
-} from './feature.js';
-import type { ResourceKind } from './resource-kind.js';
+} from './feature.ts';
+import type { ResourceKind } from './resource-kind.ts';
 
 type HostedFeature<Options> = Feature<RunningFeature, unknown, Options>;
 

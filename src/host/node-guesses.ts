@@ -1,6 +1,6 @@
-import type { GuessLimit } from '../cluster/access/guess-limit.js';
-import type { HostNode } from './host-node.js';
-import { hostOf } from './host-of.js';
+import type { GuessLimit } from '../cluster/access/guess-limit.ts';
+import type { HostNode } from './host-node.ts';
+import { hostOf } from './host-of.ts';
 
 /**
  * Returns a running node's rate limit for logins with a wrong secret. All entry points share it, to slow down password

@@ -1,7 +1,7 @@
-import { BoundedMap } from '../base/collections/bounded-map.js';
-import { errorText } from '../base/errors.js';
-import type { Unlisten } from '../base/listeners.js';
-import { perNode } from './host-of.js';
+import { BoundedMap } from '../base/collections/bounded-map.ts';
+import { errorText } from '../base/errors.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import { perNode } from './host-of.ts';
 
 /** A warning: something about stored data, or about the work on it, that an operator must know. */
 export interface Concern {

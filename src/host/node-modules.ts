@@ -1,8 +1,8 @@
-import type { Clock } from '../base/clock.js';
-import type { Unlisten } from '../base/listeners.js';
-import { within } from '../base/time/waiting.js';
-import { perNode } from './host-of.js';
-import type { StopSteps } from './stop-steps.js';
+import type { Clock } from '../base/clock.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import { within } from '../base/time/waiting.ts';
+import { perNode } from './host-of.ts';
+import type { StopSteps } from './stop-steps.ts';
 
 /** Longest wait for one module, so that a module that never ends does not keep its node from stopping. */
 export const moduleStopMsMax = 15_000;

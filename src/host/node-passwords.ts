@@ -1,7 +1,7 @@
-import { Passwords } from '../cluster/access/passwords.js';
-import { nodeScrypt } from '../io/nodejs/node-scrypt.js';
-import type { HostNode } from './host-node.js';
-import { perNode } from './host-of.js';
+import { Passwords } from '../cluster/access/passwords.ts';
+import { nodeScrypt } from '../io/nodejs/node-scrypt.ts';
+import type { HostNode } from './host-node.ts';
+import { perNode } from './host-of.ts';
 
 /** Returns the node's password hasher and verifier, shared by all its entry points. */
 export const passwordsOf: (node: Pick<HostNode, 'parts'>) => Passwords = perNode(

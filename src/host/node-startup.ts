@@ -1,10 +1,10 @@
-import { after, type Clock } from '../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../base/errors.js';
-import { Listeners, type Unlisten } from '../base/listeners.js';
-import type { Logger } from '../base/logger.js';
-import { checkInteger, optionError } from '../base/option-checks.js';
-import { isThenable } from '../base/thenable.js';
-import type { Startup, StartupPart } from './startup.js';
+import { after, type Clock } from '../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../base/errors.ts';
+import { Listeners, type Unlisten } from '../base/listeners.ts';
+import type { Logger } from '../base/logger.ts';
+import { checkInteger, optionError } from '../base/option-checks.ts';
+import { isThenable } from '../base/thenable.ts';
+import type { Startup, StartupPart } from './startup.ts';
 
 /**
  * Implements `node.startup`, which delays the device listeners of a node until all its startup parts are ready. A part

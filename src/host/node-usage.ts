@@ -1,10 +1,10 @@
-import { nameOf, Usage, type UsageRefusal } from '../cluster/access/usage.js';
-import { after } from '../base/clock.js';
-import { LimitedLog } from '../base/limited-log.js';
-import type { StateStore } from '../io/storage/state-store.js';
-import { healthOf } from './node-health.js';
-import { perNode } from './host-of.js';
-import { accessMetrics } from '../cluster/access/access-metrics.js';
+import { nameOf, Usage, type UsageRefusal } from '../cluster/access/usage.ts';
+import { after } from '../base/clock.ts';
+import { LimitedLog } from '../base/limited-log.ts';
+import type { StateStore } from '../io/storage/state-store.ts';
+import { healthOf } from './node-health.ts';
+import { perNode } from './host-of.ts';
+import { accessMetrics } from '../cluster/access/access-metrics.ts';
 
 const recheckMs = 1000;
 const remedy =

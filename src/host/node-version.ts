@@ -1,6 +1,6 @@
-import type { ServiceInstance } from '../cluster/rpc/api.js';
-import { buildCommit } from '../base/build-commit.js';
-import { packageVersion } from '../base/version.js';
+import type { ServiceInstance } from '../cluster/rpc/api.ts';
+import { buildCommit } from '../base/build-commit.ts';
+import { packageVersion } from '../base/version.ts';
 
 /** The build of scalebus that a node runs. */
 export interface NodeVersion {

@@ -3,8 +3,8 @@
  * (the promises added to `node.startup`) have resolved, its other components have opened, and no check reports an
  * outage. The node's `startup` object also serves as the key under which its checks are registered.
  */
-import type { Unlisten } from '../base/listeners.js';
-import type { Startup } from './startup.js';
+import type { Unlisten } from '../base/listeners.ts';
+import type { Startup } from './startup.ts';
 
 /** Whether clients should be sent to a node. `reason` is one line for a person. */
 export type Readiness = { readonly isReady: true } | { readonly isReady: false; readonly reason: string };

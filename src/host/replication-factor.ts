@@ -1,6 +1,6 @@
-import { readField } from '../base/errors.js';
-import type { HostNode } from './host-node.js';
-import { hostOf } from './host-of.js';
+import { readField } from '../base/errors.ts';
+import type { HostNode } from './host-node.ts';
+import { hostOf } from './host-of.ts';
 
 /** The values of the node option `copies` that turn replication on: the number of replicas of all data. */
 export type ReplicationFactor = 2 | 3;

@@ -1,9 +1,9 @@
-import type { Unlisten } from '../base/listeners.js';
-import { onGrid } from '../base/time/grid.js';
-import { keepUpdated } from '../io/metrics/metric-updates.js';
-import { type CheckedFinding, type NodeHealth, type HealthCheck, healthChecks, listNames } from './node-health.js';
-import { healthMetrics } from './health-metrics.js';
-import type { HostParts } from './host-parts.js';
+import type { Unlisten } from '../base/listeners.ts';
+import { onGrid } from '../base/time/grid.ts';
+import { keepUpdated } from '../io/metrics/metric-updates.ts';
+import { type CheckedFinding, type NodeHealth, type HealthCheck, healthChecks, listNames } from './node-health.ts';
+import { healthMetrics } from './health-metrics.ts';
+import type { HostParts } from './host-parts.ts';
 
 type Parts = Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
 

@@ -3,9 +3,9 @@
  * a rule or a bridge, that `scalebus apply` commits to the registry. Its `kind` field selects the `ResourceKind` that
  * checks it and runs it on the nodes.
  */
-import type { Unlisten } from '../base/listeners.js';
-import type { TenantPhase } from '../cluster/access/tenant.js';
-import type { Field } from '../config/field.js';
+import type { Unlisten } from '../base/listeners.ts';
+import type { TenantPhase } from '../cluster/access/tenant.ts';
+import type { Field } from '../config/field.ts';
 
 /** A file that a document names with `!file`. */
 export interface ResourceFile {

@@ -3,9 +3,9 @@
  * and nodes with different labels ignore each other. The note enforces that label, so that restored nodes cannot join
  * the original cluster.
  */
-import { ClusterError } from '../base/errors.js';
-import { bytesToText, textToBytes } from '../base/text.js';
-import type { StateStore } from '../io/storage/state-store.js';
+import { ClusterError } from '../base/errors.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
+import type { StateStore } from '../io/storage/state-store.ts';
 
 const table = 'restored-1';
 

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, type CancelTimer } from '../base/clock.js';
-import { errorText, readField, withoutCode } from '../base/errors.js';
-import { createSerializer } from '../base/time/serializer.js';
-import type { ResourceDocument, RunningResource } from './resource-kind.js';
-import type { HostParts } from './host-parts.js';
-import { lockDirectory } from '../io/nodejs/directory-lock.js';
+import { after, type CancelTimer } from '../base/clock.ts';
+import { errorText, readField, withoutCode } from '../base/errors.ts';
+import { createSerializer } from '../base/time/serializer.ts';
+import type { ResourceDocument, RunningResource } from './resource-kind.ts';
+import type { HostParts } from './host-parts.ts';
+import { lockDirectory } from '../io/nodejs/directory-lock.ts';
 
 /**
  * Describes a resource, the running form of a YAML document. If `needsLock` is true for the document, only one process

@@ -1,6 +1,6 @@
-import { ClusterError } from '../base/errors.js';
-import { optionError } from '../base/option-checks.js';
-import type { HostNode } from './host-node.js';
+import { ClusterError } from '../base/errors.ts';
+import { optionError } from '../base/option-checks.ts';
+import type { HostNode } from './host-node.ts';
 
 /**
  * Throws unless the node runs: `invalid-options` for something that is not a node, otherwise `not-started` or

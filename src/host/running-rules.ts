@@ -1,7 +1,7 @@
-import type { Clock } from '../base/clock.js';
-import type { Unlisten } from '../base/listeners.js';
-import type { SharedTable } from '../cluster/table/api.js';
-import { perNode } from './host-of.js';
+import type { Clock } from '../base/clock.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import type { SharedTable } from '../cluster/table/api.ts';
+import { perNode } from './host-of.ts';
 
 /** The key of a row continues with the fingerprint, name and `sinceMs`. Streams ignore the rows that begin with `$`. */
 const rowPrefix = '$rule ';

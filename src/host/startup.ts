@@ -1,4 +1,4 @@
-import type { Unlisten } from '../base/listeners.js';
+import type { Unlisten } from '../base/listeners.ts';
 
 /** Something that must be ready before a node accepts devices. */
 export interface StartupPart {

@@ -1,5 +1,5 @@
-import { ClusterError, withoutCode } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
+import { ClusterError, withoutCode } from '../base/errors.ts';
+import type { Logger } from '../base/logger.ts';
 
 /**
  * Stops a node step by step. A step that fails is logged and remembered, and the next steps still run, so that nothing

@@ -1,4 +1,4 @@
-import { declareCounter } from '../io/metrics/declared-metric.js';
+import { declareCounter } from '../io/metrics/declared-metric.ts';
 
 /** The metrics of the trace spans and log lines that a node publishes for live viewers (*followers*). */
 export const telemetryMetrics = {

@@ -3,8 +3,8 @@
  * same search serves to remove a tenant's data and to report its usage. An item is one stored thing, such as a device
  * or a registry key.
  */
-import type { Tenant } from '../cluster/access/tenant.js';
-import type { ExtensionPoint } from './feature.js';
+import type { Tenant } from '../cluster/access/tenant.ts';
+import type { ExtensionPoint } from './feature.ts';
 
 /**
  * Removes one item of a tenant. It may be called repeatedly, concurrently on several nodes, and for an item that is

@@ -2,9 +2,9 @@
  * Makes each node's zone (its tag `zone`, such as a rack or data center) known to the others, so that replicas can be
  * spread over zones.
  */
-import type { Membership } from '../cluster/membership/api.js';
-import type { SharedTable } from '../cluster/table/api.js';
-import { bytesToText, textToBytes } from '../base/text.js';
+import type { Membership } from '../cluster/membership/api.ts';
+import type { SharedTable } from '../cluster/table/api.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
 
 /**
  * Row of the `placement` table, which is replicated to all nodes, that holds a node's zone. Unlike the node's tags,

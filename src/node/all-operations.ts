@@ -1,6 +1,6 @@
-import type { FeatureEntry } from '../host/operations/operation.js';
-import { features } from './features.js';
-import { operations } from './operations.js';
+import type { FeatureEntry } from '../host/operations/operation.ts';
+import { features } from './features.ts';
+import { operations } from './operations.ts';
 
 /** The operations and commands of the node and of all features. Only consoles and the command line load them. */
 export async function loadOperations(): Promise<readonly FeatureEntry[]> {

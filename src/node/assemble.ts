@@ -1,24 +1,24 @@
-import { type ClusterBus, createClusterBus } from '../cluster/bus/cluster/create-cluster-bus.js';
-import { createBuiltInBus, type FeatureBus } from '../cluster/bus/built-in-bus.js';
-import { createContextBus } from '../cluster/bus/context-bus.js';
-import type { EventBus } from '../cluster/bus/event-bus.js';
-import { layerCodec } from '../io/codec/layered-codec.js';
-import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
-import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.js';
-import { foreignJsonCodec, jsonCodec } from '../io/codec/json-codec.js';
-import { LinkManager } from '../cluster/link/link-manager.js';
+import { type ClusterBus, createClusterBus } from '../cluster/bus/cluster/create-cluster-bus.ts';
+import { createBuiltInBus, type FeatureBus } from '../cluster/bus/built-in-bus.ts';
+import { createContextBus } from '../cluster/bus/context-bus.ts';
+import type { EventBus } from '../cluster/bus/event-bus.ts';
+import { layerCodec } from '../io/codec/layered-codec.ts';
+import { createMsgpackCodec } from '../io/codec/msgpack-codec.ts';
+import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.ts';
+import { foreignJsonCodec, jsonCodec } from '../io/codec/json-codec.ts';
+import { LinkManager } from '../cluster/link/link-manager.ts';
 import {
   type CertificateCheck,
   type GivenLinkOptions,
   type LinkOptions,
   nodeLinkTimes,
   resolveLinkOptions,
-} from '../cluster/link/link-options.js';
-import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
-import { groupLoadCapability } from '../cluster/bus/lanes/load-reporter.js';
-import { groupOnlyCapability } from '../cluster/bus/bypass-mark.js';
-import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.js';
-import { clockCapability } from '../host/clock-watch.js';
+} from '../cluster/link/link-options.ts';
+import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.ts';
+import { groupLoadCapability } from '../cluster/bus/lanes/load-reporter.ts';
+import { groupOnlyCapability } from '../cluster/bus/bypass-mark.ts';
+import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.ts';
+import { clockCapability } from '../host/clock-watch.ts';
 import {
   replicationCapability,
   dataDirectoryCapability,
@@ -30,38 +30,38 @@ import {
   outdatedReportsCapability,
   settledSessionsCapability,
   partitionsCapability,
-} from '../host/member-traits.js';
-import { relayCapability } from '../cluster/link/relay.js';
-import { nodeRowKey, nodeRowValue, placementCapability } from '../host/placement-node-row.js';
-import { traceCapability } from '../cluster/rpc/call-metadata.js';
-import { idempotencyCapability } from '../cluster/rpc/idempotency-key.js';
-import { NodeRpc } from '../cluster/rpc/node-rpc.js';
-import { SharedTables } from '../cluster/table/shared-tables.js';
-import { addressToText, isLoopbackHost } from '../base/address.js';
-import { CancelSource, type CancelToken } from '../base/cancel.js';
-import type { Logger } from '../base/logger.js';
-import type { LaneCodec } from '../io/codec/api.js';
-import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
-import type { Connection } from '../io/transport/connections.js';
-import { logBusErrors } from '../cluster/bus/bus-errors.js';
-import type { NodeBusOptions } from '../cluster/bus/options.js';
-import { type NodeEnvironment, versionsOf } from '../host/environment.js';
-import { EarlyConnections } from './guests/early-connections.js';
-import { type NodePorts, openNodePorts } from './node-ports.js';
-import { createMembership, type NodeMembership } from './node-membership.js';
-import type { ResolvedCoreOptions } from './options/core-options.js';
-import { StopSteps } from '../host/stop-steps.js';
-import { announceZone, createZoneOf } from '../host/zones.js';
-import { startTelemetry } from './telemetry/start-telemetry.js';
-import { UndoStack } from '../base/collections/undo-stack.js';
-import { shareOfHeap } from '../base/heap-table.js';
-import type { ClusterParts } from '../host/cluster-parts.js';
-import { GuessLimit } from '../cluster/access/guess-limit.js';
-import { Usage } from '../cluster/access/usage.js';
-import { LinkAccounts } from '../cluster/rpc/serving/link-accounts.js';
-import { CertifiedGossip } from './certified-gossip.js';
-import { advertisesOwnSocket, ownAddressCapability } from './watch-ended-members.js';
-import { labelCapability } from '../cluster/link/api.js';
+} from '../host/member-traits.ts';
+import { relayCapability } from '../cluster/link/relay.ts';
+import { nodeRowKey, nodeRowValue, placementCapability } from '../host/placement-node-row.ts';
+import { traceCapability } from '../cluster/rpc/call-metadata.ts';
+import { idempotencyCapability } from '../cluster/rpc/idempotency-key.ts';
+import { NodeRpc } from '../cluster/rpc/node-rpc.ts';
+import { SharedTables } from '../cluster/table/shared-tables.ts';
+import { addressToText, isLoopbackHost } from '../base/address.ts';
+import { CancelSource, type CancelToken } from '../base/cancel.ts';
+import type { Logger } from '../base/logger.ts';
+import type { LaneCodec } from '../io/codec/api.ts';
+import type { KeyRing } from '../cluster/membership/machine/gossip-keys.ts';
+import type { Connection } from '../io/transport/connections.ts';
+import { logBusErrors } from '../cluster/bus/bus-errors.ts';
+import type { NodeBusOptions } from '../cluster/bus/options.ts';
+import { type NodeEnvironment, versionsOf } from '../host/environment.ts';
+import { EarlyConnections } from './guests/early-connections.ts';
+import { type NodePorts, openNodePorts } from './node-ports.ts';
+import { createMembership, type NodeMembership } from './node-membership.ts';
+import type { ResolvedCoreOptions } from './options/core-options.ts';
+import { StopSteps } from '../host/stop-steps.ts';
+import { announceZone, createZoneOf } from '../host/zones.ts';
+import { startTelemetry } from './telemetry/start-telemetry.ts';
+import { UndoStack } from '../base/collections/undo-stack.ts';
+import { shareOfHeap } from '../base/heap-table.ts';
+import type { ClusterParts } from '../host/cluster-parts.ts';
+import { GuessLimit } from '../cluster/access/guess-limit.ts';
+import { Usage } from '../cluster/access/usage.ts';
+import { LinkAccounts } from '../cluster/rpc/serving/link-accounts.ts';
+import { CertifiedGossip } from './certified-gossip.ts';
+import { advertisesOwnSocket, ownAddressCapability } from './watch-ended-members.ts';
+import { labelCapability } from '../cluster/link/api.ts';
 
 /**
  * The parts of a running node, connected to each other. A *link* is the connection to another node, and the *tables*

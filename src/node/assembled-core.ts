@@ -1,15 +1,15 @@
-import { resolveKey } from '../cluster/access/node-key.js';
-import type { Member } from '../cluster/membership/api.js';
-import { noContexts } from '../cluster/rpc/node-contexts.js';
-import { bytes } from '../config/kinds.js';
-import { read } from '../config/read.js';
-import { metricsToText } from '../io/metrics/metrics-text.js';
-import { ProcessMetrics } from '../io/metrics/process-metrics.js';
-import { createOptionSources } from './core-environment.js';
-import type { CoreNode } from './core-node.js';
-import { acceptStringKeys } from './key-ring.js';
-import type { NodeHost } from './node-host.js';
-import type { ResolvedCoreOptions } from './options/core-options.js';
+import { resolveKey } from '../cluster/access/node-key.ts';
+import type { Member } from '../cluster/membership/api.ts';
+import { noContexts } from '../cluster/rpc/node-contexts.ts';
+import { bytes } from '../config/kinds.ts';
+import { read } from '../config/read.ts';
+import { metricsToText } from '../io/metrics/metrics-text.ts';
+import { ProcessMetrics } from '../io/metrics/process-metrics.ts';
+import { createOptionSources } from './core-environment.ts';
+import type { CoreNode } from './core-node.ts';
+import { acceptStringKeys } from './key-ring.ts';
+import type { NodeHost } from './node-host.ts';
+import type { ResolvedCoreOptions } from './options/core-options.ts';
 
 /** The public facade of every node. It delegates to the `NodeHost`. */
 export class AssembledCore<Options extends ResolvedCoreOptions> implements CoreNode {

@@ -1,5 +1,5 @@
-import type { ClusterParts } from '../host/cluster-parts.js';
-import type { NodeHealth } from '../host/node-health.js';
+import type { ClusterParts } from '../host/cluster-parts.ts';
+import type { NodeHealth } from '../host/node-health.ts';
 
 const remedy =
   'give it a valid certificate for its name from an authority in tls.ca, or stop it; until then brokers that start wait for it, and a backup fails';

@@ -1,14 +1,14 @@
-import type { Address } from '../base/address.js';
-import type { Clock } from '../base/clock.js';
-import { BoundedMap } from '../base/collections/bounded-map.js';
-import type { Logger } from '../base/logger.js';
-import { KeyLimit } from '../base/time/rate-limit.js';
-import type { LinkEvent } from '../cluster/link/api.js';
-import { GuestLinks } from '../cluster/link/guest-links.js';
-import { guestNamePrefix } from '../cluster/link/hello-message.js';
-import { type GivenLinkOptions, resolveLinkOptions } from '../cluster/link/link-options.js';
-import type { NodeEnvironment } from '../host/environment.js';
-import type { DatagramHandler, DatagramSocket } from '../io/transport/datagrams.js';
+import type { Address } from '../base/address.ts';
+import type { Clock } from '../base/clock.ts';
+import { BoundedMap } from '../base/collections/bounded-map.ts';
+import type { Logger } from '../base/logger.ts';
+import { KeyLimit } from '../base/time/rate-limit.ts';
+import type { LinkEvent } from '../cluster/link/api.ts';
+import { GuestLinks } from '../cluster/link/guest-links.ts';
+import { guestNamePrefix } from '../cluster/link/hello-message.ts';
+import { type GivenLinkOptions, resolveLinkOptions } from '../cluster/link/link-options.ts';
+import type { NodeEnvironment } from '../host/environment.ts';
+import type { DatagramHandler, DatagramSocket } from '../io/transport/datagrams.ts';
 
 /**
  * Prefix of the guest name under which a node connects to verify an address. The other side recognizes it by this

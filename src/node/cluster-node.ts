@@ -1,17 +1,17 @@
-import type { Bridges } from '../features/bridges/api.js';
-import type { Devices } from '../features/devices/api.js';
-import type { Files } from '../features/files/api.js';
-import type { History } from '../features/history/api.js';
-import type { Jobs } from '../features/jobs/api.js';
-import type { Rollouts } from '../features/rollouts/api.js';
-import type { KeyedObjects } from '../features/objects/api.js';
-import type { Registry } from '../state/registry/api.js';
-import type { SharedData } from '../features/shared/api.js';
-import type { Streams } from '../state/streams/api.js';
-import type { Resources } from '../state/resources/api.js';
-import type { ClusterConfig } from '../state/resources/node-resources.js';
-import type { CoreNode } from './core-node.js';
-import type { NodeParts } from '../state/placement/feature.js';
+import type { Bridges } from '../features/bridges/api.ts';
+import type { Devices } from '../features/devices/api.ts';
+import type { Files } from '../features/files/api.ts';
+import type { History } from '../features/history/api.ts';
+import type { Jobs } from '../features/jobs/api.ts';
+import type { Rollouts } from '../features/rollouts/api.ts';
+import type { KeyedObjects } from '../features/objects/api.ts';
+import type { Registry } from '../state/registry/api.ts';
+import type { SharedData } from '../features/shared/api.ts';
+import type { Streams } from '../state/streams/api.ts';
+import type { Resources } from '../state/resources/api.ts';
+import type { ClusterConfig } from '../state/resources/node-resources.ts';
+import type { CoreNode } from './core-node.ts';
+import type { NodeParts } from '../state/placement/feature.ts';
 
 /**
  * A node of the cluster in this process. Before `start()` has resolved, only `name`, `state`, `parts`, `startup`,

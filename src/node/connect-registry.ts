@@ -2,26 +2,26 @@
  * Connects a guest, a process that is not a cluster member, to the registry. The registry is either embedded, which
  * means that some nodes (the voters) keep it by Raft, or an external store.
  */
-import { GuestLinks } from '../cluster/link/guest-links.js';
-import { guestNamePrefix } from '../cluster/link/hello-message.js';
-import { resolveLinkOptions } from '../cluster/link/link-options.js';
-import { after } from '../base/clock.js';
-import { ClusterError } from '../base/errors.js';
-import { waitMaxMs } from '../base/limits.js';
-import { RegistryClient, type RegistryClientOptions } from '../state/registry/client/registry-client.js';
-import { fetchVoterStatuses, awaitStatus } from '../state/registry/embedded/fetch-status.js';
-import { EmbeddedBackend } from '../state/registry/embedded/embedded-backend.js';
-import { dialOverLinks } from '../state/registry/embedded/link-channel.js';
-import { noRegistryError } from '../state/registry/embedded/voter-calls.js';
-import type { GuestOptions } from './guests/connect-guest.js';
-import { createGuestEnvironment } from './guest-environment.js';
-import type { NodeEnvironment } from '../host/environment.js';
-import { createNodeEnvironment, createOptionSources } from './node-environment.js';
-import { readProcessInfo } from '../io/nodejs/process-info.js';
-import { resolveNodeOptions } from './options/node-options.js';
-import type { RegistryOptions } from '../state/registry/options.js';
-import { createRegistryId } from '../state/registry/start-embedded.js';
-import type { Voters } from '../state/registry/node-registry.js';
+import { GuestLinks } from '../cluster/link/guest-links.ts';
+import { guestNamePrefix } from '../cluster/link/hello-message.ts';
+import { resolveLinkOptions } from '../cluster/link/link-options.ts';
+import { after } from '../base/clock.ts';
+import { ClusterError } from '../base/errors.ts';
+import { waitMaxMs } from '../base/limits.ts';
+import { RegistryClient, type RegistryClientOptions } from '../state/registry/client/registry-client.ts';
+import { fetchVoterStatuses, awaitStatus } from '../state/registry/embedded/fetch-status.ts';
+import { EmbeddedBackend } from '../state/registry/embedded/embedded-backend.ts';
+import { dialOverLinks } from '../state/registry/embedded/link-channel.ts';
+import { noRegistryError } from '../state/registry/embedded/voter-calls.ts';
+import type { GuestOptions } from './guests/connect-guest.ts';
+import { createGuestEnvironment } from './guest-environment.ts';
+import type { NodeEnvironment } from '../host/environment.ts';
+import { createNodeEnvironment, createOptionSources } from './node-environment.ts';
+import { readProcessInfo } from '../io/nodejs/process-info.ts';
+import { resolveNodeOptions } from './options/node-options.ts';
+import type { RegistryOptions } from '../state/registry/options.ts';
+import { createRegistryId } from '../state/registry/start-embedded.ts';
+import type { Voters } from '../state/registry/node-registry.ts';
 
 /** A registry client for a process that is not a member, such as the command line. */
 export interface RegistryGuest extends Voters {

@@ -1,28 +1,28 @@
-import { GuestLinks } from '../cluster/link/guest-links.js';
-import { resolveLinkOptions } from '../cluster/link/link-options.js';
-import { connectionErrorCodes } from '../cluster/link/machine/frame.js';
-import type { RsocketLink } from '../cluster/link/rsocket-link.js';
-import type { ServerEnd } from '../cluster/rpc/remote-error.js';
-import type { ContractMethods, ServiceContract } from '../cluster/rpc/contract.js';
-import type { ClientOptions } from '../cluster/rpc/rpc-manager.js';
-import { NodeRpc } from '../cluster/rpc/node-rpc.js';
-import type { ServiceClient } from '../cluster/rpc/service-types.js';
-import { toForeignCodec } from '../cluster/rpc/foreign-codec.js';
-import { type ForeignRoute, ForeignRoutes } from '../cluster/rpc/calling/foreign-routes.js';
-import { createScalecubeRoutes, withScalecubeErrors } from '../cluster/rpc/calling/scalecube-calls.js';
-import { binaryHeaders, jsonHeaders } from '../cluster/rpc/calling/scalecube-headers.js';
-import { foreignJsonCodec } from '../io/codec/json-codec.js';
-import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.js';
-import { findAddress } from '../base/address.js';
-import { ClusterError } from '../base/errors.js';
-import { waitMaxMs } from '../base/limits.js';
-import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } from '../base/option-checks.js';
-import { textToBytes } from '../base/text.js';
-import type { Connection, Connections } from '../io/transport/connections.js';
-import type { Link } from '../cluster/link/api.js';
-import { GuestContext } from '../cluster/rpc/guest-context.js';
-import { createNodeEnvironment, createOptionSources } from './node-environment.js';
-import { resolveNodeOptions } from './options/node-options.js';
+import { GuestLinks } from '../cluster/link/guest-links.ts';
+import { resolveLinkOptions } from '../cluster/link/link-options.ts';
+import { connectionErrorCodes } from '../cluster/link/machine/frame.ts';
+import type { RsocketLink } from '../cluster/link/rsocket-link.ts';
+import type { ServerEnd } from '../cluster/rpc/remote-error.ts';
+import type { ContractMethods, ServiceContract } from '../cluster/rpc/contract.ts';
+import type { ClientOptions } from '../cluster/rpc/rpc-manager.ts';
+import { NodeRpc } from '../cluster/rpc/node-rpc.ts';
+import type { ServiceClient } from '../cluster/rpc/service-types.ts';
+import { toForeignCodec } from '../cluster/rpc/foreign-codec.ts';
+import { type ForeignRoute, ForeignRoutes } from '../cluster/rpc/calling/foreign-routes.ts';
+import { createScalecubeRoutes, withScalecubeErrors } from '../cluster/rpc/calling/scalecube-calls.ts';
+import { binaryHeaders, jsonHeaders } from '../cluster/rpc/calling/scalecube-headers.ts';
+import { foreignJsonCodec } from '../io/codec/json-codec.ts';
+import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.ts';
+import { findAddress } from '../base/address.ts';
+import { ClusterError } from '../base/errors.ts';
+import { waitMaxMs } from '../base/limits.ts';
+import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } from '../base/option-checks.ts';
+import { textToBytes } from '../base/text.ts';
+import type { Connection, Connections } from '../io/transport/connections.ts';
+import type { Link } from '../cluster/link/api.ts';
+import { GuestContext } from '../cluster/rpc/guest-context.ts';
+import { createNodeEnvironment, createOptionSources } from './node-environment.ts';
+import { resolveNodeOptions } from './options/node-options.ts';
 
 /** Options of `connectRsocket`. */
 export interface RsocketServerOptions {
@@ -112,7 +112,7 @@ function findServerEnd({ end, peer }: RsocketLink): ServerEnd | undefined {
 async function dial(connections: Connections, address: string, timeoutMs: number): Promise<Connection> {
   const tcp = isWebsocketUrl(address) ? undefined : findAddress(address);
   if (tcp !== undefined) return connections.dial(tcp, { timeoutMs });
-  const { dialRsocketWebsocket } = await import('../io/transport/rsocket-websocket.js');
+  const { dialRsocketWebsocket } = await import('../io/transport/rsocket-websocket.ts');
   return dialRsocketWebsocket(address, timeoutMs);
 }
 

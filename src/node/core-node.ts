@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
-import type { Gossip, PartitionState } from '../cluster/membership/api.js';
-import type { Contexts } from '../cluster/rpc/context-types.js';
-import type { HostNode } from '../host/host-node.js';
-import type { KeyRing } from './key-ring.js';
+import type { Gossip, PartitionState } from '../cluster/membership/api.ts';
+import type { Contexts } from '../cluster/rpc/context-types.ts';
+import type { HostNode } from '../host/host-node.ts';
+import type { KeyRing } from './key-ring.ts';
 
 /** A node with membership, the bus and calls, as `scalebus/core` creates it. Every `ClusterNode` is one. */
 export interface CoreNode extends HostNode {

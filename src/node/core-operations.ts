@@ -1,14 +1,14 @@
-import type { ServiceHandlers } from '../cluster/rpc/service-types.js';
-import { ClusterError } from '../base/errors.js';
-import { readMachineMs } from '../base/time/cautious-time.js';
-import { createCommonHandlers, findStarting } from '../host/operations-service/common-handlers.js';
-import { isNextToStop } from '../host/operations-service/drain.js';
+import type { ServiceHandlers } from '../cluster/rpc/service-types.ts';
+import { ClusterError } from '../base/errors.ts';
+import { readMachineMs } from '../base/time/cautious-time.ts';
+import { createCommonHandlers, findStarting } from '../host/operations-service/common-handlers.ts';
+import { isNextToStop } from '../host/operations-service/drain.ts';
 import {
   type NodeCondition,
   operationsContract,
   type OperationsMethods,
-} from '../host/operations-service/operations-contract.js';
-import { defineFeature, type FeatureHost } from '../host/feature.js';
+} from '../host/operations-service/operations-contract.ts';
+import { defineFeature, type FeatureHost } from '../host/feature.ts';
 
 /**
  * Serves the operations that `scalebus backup`, `drain`, `doctor` and `bench` call on every member. This is the variant

@@ -3,14 +3,14 @@
  * the main entry point. No file reachable from here imports from `state/` or `features/`, not even a type or with
  * `import()`, so a bundler includes none of their code. `test/tidy.test.ts` checks that.
  */
-export { createCoreNode as createNode } from './create-core-node.js';
-export type { CoreNode } from './core-node.js';
-export type { CoreNodeOptions, TlsOptions } from './options/core-options.js';
+export { createCoreNode as createNode } from './create-core-node.ts';
+export type { CoreNode } from './core-node.ts';
+export type { CoreNodeOptions, TlsOptions } from './options/core-options.ts';
 
-export type { BusLinkInfo } from '../cluster/bus/link-info.js';
-export type { BusObservable } from '../cluster/bus/observe.js';
-export type { AccessRequest, BusHooks, Draft } from '../cluster/bus/hooks.js';
-export { decodeWith } from '../cluster/bus/schema.js';
+export type { BusLinkInfo } from '../cluster/bus/link-info.ts';
+export type { BusObservable } from '../cluster/bus/observe.ts';
+export type { AccessRequest, BusHooks, Draft } from '../cluster/bus/hooks.ts';
+export { decodeWith } from '../cluster/bus/schema.ts';
 export type {
   BusRequestManyOptions,
   BusRequestOptions,
@@ -22,15 +22,15 @@ export type {
   Undelivered,
   UnknownDelivery,
   UnsentEvents,
-} from '../cluster/bus/event-bus.js';
-export type { Explanation } from '../cluster/bus/explain.js';
-export type { EventSource, PublishFromOptions, PublishFromReport } from '../cluster/bus/publish-from.js';
+} from '../cluster/bus/event-bus.ts';
+export type { Explanation } from '../cluster/bus/explain.ts';
+export type { EventSource, PublishFromOptions, PublishFromReport } from '../cluster/bus/publish-from.ts';
 export type {
   RsocketAccount,
   RsocketAccountAuthenticator,
   RsocketAuthenticator,
   RsocketClient,
-} from '../cluster/link/link-options.js';
+} from '../cluster/link/link-options.ts';
 export {
   call,
   channel,
@@ -42,11 +42,11 @@ export {
   oneWay,
   type ServiceContract,
   stream,
-} from '../cluster/rpc/contract.js';
-export { type DefinedError, defineError, type ErrorDefinition } from '../cluster/rpc/define-error.js';
-export { plainData, type PlainDataSchema } from '../cluster/rpc/plain-data.js';
-export type { PlainData } from '../io/codec/plain-data-type.js';
-export { type ClassOptions, registerClass } from '../io/codec/register-class.js';
+} from '../cluster/rpc/contract.ts';
+export { type DefinedError, defineError, type ErrorDefinition } from '../cluster/rpc/define-error.ts';
+export { plainData, type PlainDataSchema } from '../cluster/rpc/plain-data.ts';
+export type { PlainData } from '../io/codec/plain-data-type.ts';
+export { type ClassOptions, registerClass } from '../io/codec/register-class.ts';
 export type {
   ClientOptions,
   IncompatibleInstance,
@@ -54,7 +54,7 @@ export type {
   RpcManager,
   ServiceRegistration,
   WaitOptions,
-} from '../cluster/rpc/rpc-manager.js';
+} from '../cluster/rpc/rpc-manager.ts';
 export type {
   ContextOptions,
   Contexts,
@@ -62,8 +62,8 @@ export type {
   HandlerKind,
   Middleware,
   RequestContext,
-} from '../cluster/rpc/context-types.js';
-export type { RpcOptions } from '../cluster/rpc/rpc-options.js';
+} from '../cluster/rpc/context-types.ts';
+export type { RpcOptions } from '../cluster/rpc/rpc-options.ts';
 export type {
   CallAllResult,
   CallContext,
@@ -79,28 +79,28 @@ export type {
   ServiceClient,
   ServiceHandlers,
   StreamOptions,
-} from '../cluster/rpc/service-types.js';
-export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from '../cluster/rpc/sources.js';
-export type { CreditRequest, CreditSource } from '../cluster/rpc/credit-source.js';
-export { type CallTracing, traceCalls } from '../cluster/rpc/trace-calls.js';
-export { cacheCalls, type CacheCallsOptions, type CallCache } from '../cluster/rpc/interceptors/cache-calls.js';
-export { fallbackCalls, type FallbackCallsOptions } from '../cluster/rpc/interceptors/fallback-calls.js';
-export { limitCalls, type LimitCallsOptions } from '../cluster/rpc/interceptors/limit-calls.js';
-export { notExecuted } from '../cluster/rpc/not-executed.js';
-export { ClusterError, type ErrorCode, mayHaveRun } from '../base/errors.js';
-export type { GivenLogger as Logger, LogFields, LogLevel } from '../base/logger.js';
-export { segmentToText, topicSegment } from '../base/topic.js';
-export { packageVersion } from '../base/version.js';
-export type { NodeBusOptions } from '../cluster/bus/options.js';
-export type { NodeState } from '../host/host-node.js';
-export { createLocalBus, type LocalBusOptions } from '../cluster/bus/create-local-bus.js';
-export type { KeyRing } from './key-ring.js';
-export type { MembersEvent } from '../cluster/membership/members-stream.js';
-export { type DefinedEvent, defineEvent, type EventDefinition } from '../cluster/bus/define-event.js';
-export { JsonLogger, type JsonLoggerOptions } from '../io/nodejs/json-logger.js';
-export type { StaticNode } from '../cluster/membership/static-membership.js';
-export type { Account, Accounts, PasswordAccount, Role, Roles } from '../cluster/access/options.js';
-export { defaultPort, lan, local, type Profile, wan } from '../cluster/membership/node-profiles.js';
+} from '../cluster/rpc/service-types.ts';
+export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from '../cluster/rpc/sources.ts';
+export type { CreditRequest, CreditSource } from '../cluster/rpc/credit-source.ts';
+export { type CallTracing, traceCalls } from '../cluster/rpc/trace-calls.ts';
+export { cacheCalls, type CacheCallsOptions, type CallCache } from '../cluster/rpc/interceptors/cache-calls.ts';
+export { fallbackCalls, type FallbackCallsOptions } from '../cluster/rpc/interceptors/fallback-calls.ts';
+export { limitCalls, type LimitCallsOptions } from '../cluster/rpc/interceptors/limit-calls.ts';
+export { notExecuted } from '../cluster/rpc/not-executed.ts';
+export { ClusterError, type ErrorCode, mayHaveRun } from '../base/errors.ts';
+export type { GivenLogger as Logger, LogFields, LogLevel } from '../base/logger.ts';
+export { segmentToText, topicSegment } from '../base/topic.ts';
+export { packageVersion } from '../base/version.ts';
+export type { NodeBusOptions } from '../cluster/bus/options.ts';
+export type { NodeState } from '../host/host-node.ts';
+export { createLocalBus, type LocalBusOptions } from '../cluster/bus/create-local-bus.ts';
+export type { KeyRing } from './key-ring.ts';
+export type { MembersEvent } from '../cluster/membership/members-stream.ts';
+export { type DefinedEvent, defineEvent, type EventDefinition } from '../cluster/bus/define-event.ts';
+export { JsonLogger, type JsonLoggerOptions } from '../io/nodejs/json-logger.ts';
+export type { StaticNode } from '../cluster/membership/static-membership.ts';
+export type { Account, Accounts, PasswordAccount, Role, Roles } from '../cluster/access/options.ts';
+export { defaultPort, lan, local, type Profile, wan } from '../cluster/membership/node-profiles.ts';
 export type {
   BusApi,
   BusEvent,
@@ -124,7 +124,7 @@ export type {
   SubscribeOptions,
   SubscriptionStats,
   SubscriptionTiming,
-} from '../cluster/bus/api.js';
+} from '../cluster/bus/api.ts';
 export type {
   ClusterWatch,
   Gossip,
@@ -134,26 +134,26 @@ export type {
   MembershipHealth,
   MemberStatus,
   PartitionState,
-} from '../cluster/membership/api.js';
-export type { ProcessFacts } from '../base/process-info.js';
-export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from '../cluster/rpc/api.js';
-export type { Unlisten } from '../base/listeners.js';
-export type { CancelToken } from '../base/cancel.js';
-export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from '../cluster/bus/explain.js';
-export type { BreakerOptions } from '../cluster/rpc/machine/breaker.js';
-export type { RetryOptions } from '../cluster/rpc/machine/retry-policy.js';
-export type { MethodKind } from '../cluster/rpc/api.js';
-export type { NodeId } from '../base/ids.js';
-export type { Address } from '../base/address.js';
-export type { CancelTimer, Clock, MonotonicMs, WallMs } from '../base/clock.js';
-export type { Random } from '../base/random.js';
-export { ProcessMetrics } from '../io/metrics/process-metrics.js';
-export type { Codec } from '../io/codec/api.js';
-export type { Link, Links } from '../cluster/link/api.js';
-export type { Membership } from '../cluster/membership/api.js';
-export type { Counter, Gauge, Histogram, Metrics } from '../io/metrics/api.js';
-export type { Cipher, Secrets } from '../base/secrets.js';
-export type { TelemetryOptions } from './telemetry/telemetry-options.js';
-export type { MetricLabels } from '../io/metrics/api.js';
-export type { Startup, StartupPart } from '../host/startup.js';
-export { type Readiness, readinessOf } from '../host/readiness.js';
+} from '../cluster/membership/api.ts';
+export type { ProcessFacts } from '../base/process-info.ts';
+export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from '../cluster/rpc/api.ts';
+export type { Unlisten } from '../base/listeners.ts';
+export type { CancelToken } from '../base/cancel.ts';
+export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from '../cluster/bus/explain.ts';
+export type { BreakerOptions } from '../cluster/rpc/machine/breaker.ts';
+export type { RetryOptions } from '../cluster/rpc/machine/retry-policy.ts';
+export type { MethodKind } from '../cluster/rpc/api.ts';
+export type { NodeId } from '../base/ids.ts';
+export type { Address } from '../base/address.ts';
+export type { CancelTimer, Clock, MonotonicMs, WallMs } from '../base/clock.ts';
+export type { Random } from '../base/random.ts';
+export { ProcessMetrics } from '../io/metrics/process-metrics.ts';
+export type { Codec } from '../io/codec/api.ts';
+export type { Link, Links } from '../cluster/link/api.ts';
+export type { Membership } from '../cluster/membership/api.ts';
+export type { Counter, Gauge, Histogram, Metrics } from '../io/metrics/api.ts';
+export type { Cipher, Secrets } from '../base/secrets.ts';
+export type { TelemetryOptions } from './telemetry/telemetry-options.ts';
+export type { MetricLabels } from '../io/metrics/api.ts';
+export type { Startup, StartupPart } from '../host/startup.ts';
+export { type Readiness, readinessOf } from '../host/readiness.ts';

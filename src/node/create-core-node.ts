@@ -1,15 +1,15 @@
-import { isRecord } from '../config/field-errors.js';
-import { read } from '../config/read.js';
-import { ClusterError } from '../base/errors.js';
-import { coreTag } from '../host/node-version.js';
-import { secrets } from '../host/secrets/feature.js';
-import { AssembledCore } from './assembled-core.js';
-import { createCoreEnvironment, createOptionSources } from './core-environment.js';
-import type { CoreNode } from './core-node.js';
-import { coreOperations } from './core-operations.js';
-import { NodeHost } from './node-host.js';
-import { coreFields } from './options/core-fields.js';
-import { type CoreNodeOptions, resolveCoreOptions } from './options/core-options.js';
+import { isRecord } from '../config/field-errors.ts';
+import { read } from '../config/read.ts';
+import { ClusterError } from '../base/errors.ts';
+import { coreTag } from '../host/node-version.ts';
+import { secrets } from '../host/secrets/feature.ts';
+import { AssembledCore } from './assembled-core.ts';
+import { createCoreEnvironment, createOptionSources } from './core-environment.ts';
+import type { CoreNode } from './core-node.ts';
+import { coreOperations } from './core-operations.ts';
+import { NodeHost } from './node-host.ts';
+import { coreFields } from './options/core-fields.ts';
+import { type CoreNodeOptions, resolveCoreOptions } from './options/core-options.ts';
 
 /**
  * The names of the feature options. Importing their field definitions would pull in the code of their features, so

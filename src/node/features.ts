@@ -1,25 +1,25 @@
-import { bridges } from '../features/bridges/feature.js';
-import { broker } from '../features/broker/feature.js';
-import { devices } from '../features/devices/feature.js';
-import { edge } from '../features/edge/feature.js';
-import { files } from '../features/files/feature.js';
-import { history } from '../features/history/feature.js';
-import { idempotency } from '../features/idempotency/feature.js';
-import { jobs } from '../features/jobs/feature.js';
-import { objects } from '../features/objects/feature.js';
-import { operations } from '../features/operations/feature.js';
-import { rollouts } from '../features/rollouts/feature.js';
-import { rules } from '../features/rules/feature.js';
-import { shared } from '../features/shared/feature.js';
-import { workers } from '../features/workers/feature.js';
-import type { Feature, RunningFeature } from '../host/feature.js';
-import { placement } from '../state/placement/feature.js';
-import { registry } from '../state/registry/feature.js';
-import { resources } from '../state/resources/feature.js';
-import { secrets } from '../host/secrets/feature.js';
-import { streams } from '../state/streams/feature.js';
-import { sinks } from '../state/sinks/feature.js';
-import type { ResolvedNodeOptions } from './options/node-options.js';
+import { bridges } from '../features/bridges/feature.ts';
+import { broker } from '../features/broker/feature.ts';
+import { devices } from '../features/devices/feature.ts';
+import { edge } from '../features/edge/feature.ts';
+import { files } from '../features/files/feature.ts';
+import { history } from '../features/history/feature.ts';
+import { idempotency } from '../features/idempotency/feature.ts';
+import { jobs } from '../features/jobs/feature.ts';
+import { objects } from '../features/objects/feature.ts';
+import { operations } from '../features/operations/feature.ts';
+import { rollouts } from '../features/rollouts/feature.ts';
+import { rules } from '../features/rules/feature.ts';
+import { shared } from '../features/shared/feature.ts';
+import { workers } from '../features/workers/feature.ts';
+import type { Feature, RunningFeature } from '../host/feature.ts';
+import { placement } from '../state/placement/feature.ts';
+import { registry } from '../state/registry/feature.ts';
+import { resources } from '../state/resources/feature.ts';
+import { secrets } from '../host/secrets/feature.ts';
+import { streams } from '../state/streams/feature.ts';
+import { sinks } from '../state/sinks/feature.ts';
+import type { ResolvedNodeOptions } from './options/node-options.ts';
 
 /** All features of a node. Each may import only those before it. */
 export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOptions>[] = [

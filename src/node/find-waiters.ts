@@ -1,4 +1,4 @@
-import { readCallSites } from '../io/nodejs/read-call-sites.js';
+import { readCallSites } from '../io/nodejs/read-call-sites.ts';
 
 /**
  * Returns a promise that settles like `work`, and calls `onFound` with the names of the async functions that await it,

@@ -1,15 +1,15 @@
-import type { BusDrain } from '../cluster/bus/cluster/bus-drain.js';
-import type { CallDrain, DrainedCall, OpenStream } from '../cluster/rpc/serving/call-drain.js';
-import { after, type Clock } from '../base/clock.js';
-import { Listeners, type Unlisten } from '../base/listeners.js';
-import type { Logger } from '../base/logger.js';
-import { every } from '../base/time/every.js';
-import { endsInTime, waitUntil } from '../base/time/waiting.js';
-import { consumersOf, type RunningConsumers } from '../host/running-consumers.js';
-import { type RunningParts, withdrawMsMax } from './assemble.js';
-import { findWaiters } from './find-waiters.js';
-import type { ResolvedCoreOptions } from './options/core-options.js';
-import { StreamDrain } from './stream-drain.js';
+import type { BusDrain } from '../cluster/bus/cluster/bus-drain.ts';
+import type { CallDrain, DrainedCall, OpenStream } from '../cluster/rpc/serving/call-drain.ts';
+import { after, type Clock } from '../base/clock.ts';
+import { Listeners, type Unlisten } from '../base/listeners.ts';
+import type { Logger } from '../base/logger.ts';
+import { every } from '../base/time/every.ts';
+import { endsInTime, waitUntil } from '../base/time/waiting.ts';
+import { consumersOf, type RunningConsumers } from '../host/running-consumers.ts';
+import { type RunningParts, withdrawMsMax } from './assemble.ts';
+import { findWaiters } from './find-waiters.ts';
+import type { ResolvedCoreOptions } from './options/core-options.ts';
+import { StreamDrain } from './stream-drain.ts';
 
 /**
  * Maximum time that a stop waits for work that may never end: a held lock, the cleanup of a stream's producer, and by

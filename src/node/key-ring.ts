@@ -1,4 +1,4 @@
-import type { KeyRing as ByteKeyRing } from '../cluster/membership/machine/gossip-keys.js';
+import type { KeyRing as ByteKeyRing } from '../cluster/membership/machine/gossip-keys.ts';
 
 /**
  * The keys of the cluster. The first key encrypts; every key in the ring can decrypt. To change the key without an

@@ -1,8 +1,8 @@
 /** Deprecated aliases, for programs written for release 2ec91f2. */
-import type { RsocketAuthenticator, RsocketClient } from '../cluster/link/link-options.js';
-import type { BusApi } from '../cluster/bus/api.js';
-import type { RpcApi } from '../cluster/rpc/api.js';
-import { connectRsocket, type RsocketServer, type RsocketServerOptions } from './connect-rsocket.js';
+import type { RsocketAuthenticator, RsocketClient } from '../cluster/link/link-options.ts';
+import type { BusApi } from '../cluster/bus/api.ts';
+import type { RpcApi } from '../cluster/rpc/api.ts';
+import { connectRsocket, type RsocketServer, type RsocketServerOptions } from './connect-rsocket.ts';
 
 /** @deprecated Use `connectRsocket`. */
 export const connectStock: typeof connectRsocket = connectRsocket;

@@ -1,8 +1,8 @@
-import type { NodeRpc } from '../cluster/rpc/node-rpc.js';
-import type { Unlisten } from '../base/listeners.js';
-import type { Member, MemberEvent, Membership } from '../cluster/membership/api.js';
-import { hostTagPrefix } from './options/node-tags.js';
-import { guestContract } from './guests/guest-contract.js';
+import type { NodeRpc } from '../cluster/rpc/node-rpc.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import type { Member, MemberEvent, Membership } from '../cluster/membership/api.ts';
+import { hostTagPrefix } from './options/node-tags.ts';
+import { guestContract } from './guests/guest-contract.ts';
 
 /**
  * The members of the cluster with their tags, which are key-value labels such as `zone`. Gossip does not carry tags, so

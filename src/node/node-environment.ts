@@ -1,12 +1,12 @@
-import type { Clock } from '../base/clock.js';
-import type { Logger } from '../base/logger.js';
-import type { NodeEnvironment } from '../host/environment.js';
-import type { Metrics } from '../io/metrics/api.js';
-import { readThrottling } from '../io/nodejs/read-throttling.js';
-import { createCoreEnvironment } from './core-environment.js';
-import type { NodeOptions, ResolvedNodeOptions } from './options/node-options.js';
+import type { Clock } from '../base/clock.ts';
+import type { Logger } from '../base/logger.ts';
+import type { NodeEnvironment } from '../host/environment.ts';
+import type { Metrics } from '../io/metrics/api.ts';
+import { readThrottling } from '../io/nodejs/read-throttling.ts';
+import { createCoreEnvironment } from './core-environment.ts';
+import type { NodeOptions, ResolvedNodeOptions } from './options/node-options.ts';
 
-export { createOptionSources } from './core-environment.js';
+export { createOptionSources } from './core-environment.ts';
 
 /** The environment of this process, with the storage that the options name. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
@@ -32,7 +32,7 @@ function chooseStorage(
   if (data === undefined) return {};
   return {
     openStorage: async () => {
-      const { openDataDirectoryAt } = await import('../io/nodejs/node-storage.js');
+      const { openDataDirectoryAt } = await import('../io/nodejs/node-storage.ts');
       return openDataDirectoryAt(data, parts);
     },
   };

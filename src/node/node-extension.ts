@@ -1,6 +1,6 @@
-import type { DeviceProtocol } from '../features/devices/api/device.js';
-import type { RuleFunctions, RuleSteps } from '../features/rules/api.js';
-import type { ClusterNode } from './cluster-node.js';
+import type { DeviceProtocol } from '../features/devices/api/device.ts';
+import type { RuleFunctions, RuleSteps } from '../features/rules/api.ts';
+import type { ClusterNode } from './cluster-node.ts';
 
 /** The exports of a module for `scalebus node --load`: each field by its name, or all of them as the default export. */
 export interface NodeExtension {

@@ -1,21 +1,21 @@
-import { StaticMembership } from '../cluster/membership/static-membership.js';
+import { StaticMembership } from '../cluster/membership/static-membership.ts';
 import {
   lanMembership,
   localMembership,
   type MembershipProfile,
   wanMembership,
-} from '../cluster/membership/membership-options.js';
-import { SwimMembership } from '../cluster/membership/swim-membership.js';
-import type { ClusterError } from '../base/errors.js';
-import type { NodeId } from '../base/ids.js';
-import type { Unlisten } from '../base/listeners.js';
-import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
-import type { Links } from '../cluster/link/api.js';
-import type { ClusterWatch, Gossip, Member, Membership } from '../cluster/membership/api.js';
-import { type NodeEnvironment, versionsOf } from '../host/environment.js';
-import type { DatagramSocket } from '../io/transport/datagrams.js';
-import type { ResolvedCoreOptions } from './options/core-options.js';
-import type { Profile } from '../cluster/membership/node-profiles.js';
+} from '../cluster/membership/membership-options.ts';
+import { SwimMembership } from '../cluster/membership/swim-membership.ts';
+import type { ClusterError } from '../base/errors.ts';
+import type { NodeId } from '../base/ids.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import type { KeyRing } from '../cluster/membership/machine/gossip-keys.ts';
+import type { Links } from '../cluster/link/api.ts';
+import type { ClusterWatch, Gossip, Member, Membership } from '../cluster/membership/api.ts';
+import { type NodeEnvironment, versionsOf } from '../host/environment.ts';
+import type { DatagramSocket } from '../io/transport/datagrams.ts';
+import type { ResolvedCoreOptions } from './options/core-options.ts';
+import type { Profile } from '../cluster/membership/node-profiles.ts';
 
 /** `Membership` with the additional members that the application and the node's assembly need. */
 export interface NodeMembership extends Membership {

@@ -1,8 +1,8 @@
-import type { Address } from '../base/address.js';
-import { ClusterError } from '../base/errors.js';
-import type { Connection, Connections, ConnectionServer } from '../io/transport/connections.js';
-import type { Datagrams } from '../io/transport/datagrams.js';
-import { EchoSocket } from '../io/transport/echo-socket.js';
+import type { Address } from '../base/address.ts';
+import { ClusterError } from '../base/errors.ts';
+import type { Connection, Connections, ConnectionServer } from '../io/transport/connections.ts';
+import type { Datagrams } from '../io/transport/datagrams.ts';
+import { EchoSocket } from '../io/transport/echo-socket.ts';
 
 /** The open ports of a node. Gossip (UDP) and links (TCP) use the same number. */
 export interface NodePorts {

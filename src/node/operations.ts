@@ -12,20 +12,20 @@
  * - `audit` lists the input fields that the audit log records, and `recorded` has further settings for that log.
  * - `commands` names the equivalent commands, and `differs` says how the endpoint differs from them.
  */
-import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
-import type { BusEvent } from '../cluster/bus/api.js';
-import type { ServiceInstance } from '../cluster/rpc/api.js';
-import { call } from '../cluster/rpc/contract.js';
-import { data, duration, fields, number } from '../config/kinds.js';
-import { read } from '../config/read.js';
-import { toJson } from '../base/plain-json.js';
-import { ClusterError } from '../base/errors.js';
-import { normalizeTopic, parsePattern } from '../base/topic.js';
-import { defineCommand, defineGroup, type CommandRuntime } from '../host/commands/command.js';
-import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
-import type { NodeStats } from '../host/commands/guest-node.js';
-import { withVersions } from '../host/node-version.js';
-import { callEachNode, follow } from '../host/operations/call-nodes.js';
+import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.ts';
+import type { BusEvent } from '../cluster/bus/api.ts';
+import type { ServiceInstance } from '../cluster/rpc/api.ts';
+import { call } from '../cluster/rpc/contract.ts';
+import { data, duration, fields, number } from '../config/kinds.ts';
+import { read } from '../config/read.ts';
+import { toJson } from '../base/plain-json.ts';
+import { ClusterError } from '../base/errors.ts';
+import { normalizeTopic, parsePattern } from '../base/topic.ts';
+import { defineCommand, defineGroup, type CommandRuntime } from '../host/commands/command.ts';
+import { eventToLine, receiptToLine } from '../host/commands/event-line.ts';
+import type { NodeStats } from '../host/commands/guest-node.ts';
+import { withVersions } from '../host/node-version.ts';
+import { callEachNode, follow } from '../host/operations/call-nodes.ts';
 import {
   positiveInteger,
   flag,
@@ -35,29 +35,29 @@ import {
   required,
   toggle,
   unchecked,
-} from '../host/operations/inputs.js';
-import { itemEvents, liveItems } from '../host/operations/live.js';
-import { defineOperation } from '../host/operations/operation.js';
-import { countRows, limit } from '../host/operations/paging.js';
-import { defineWire, wiresOf } from '../host/operations/wire.js';
-import { explanationToLines } from './commands/explain-lines.js';
-import { membersToLines } from './commands/members-table.js';
-import { printLogLevels, requireLogLevels } from './commands/log-levels.js';
-import { recordEvents } from './commands/record-events.js';
-import { type GuestMessage, servedContract } from './guests/guest-contract.js';
-import type { NodeSummary, SummaryQuery } from './summary/api.js';
-import { explainReceivers } from './summary/explain-receivers.js';
+} from '../host/operations/inputs.ts';
+import { itemEvents, liveItems } from '../host/operations/live.ts';
+import { defineOperation } from '../host/operations/operation.ts';
+import { countRows, limit } from '../host/operations/paging.ts';
+import { defineWire, wiresOf } from '../host/operations/wire.ts';
+import { explanationToLines } from './commands/explain-lines.ts';
+import { membersToLines } from './commands/members-table.ts';
+import { printLogLevels, requireLogLevels } from './commands/log-levels.ts';
+import { recordEvents } from './commands/record-events.ts';
+import { type GuestMessage, servedContract } from './guests/guest-contract.ts';
+import type { NodeSummary, SummaryQuery } from './summary/api.ts';
+import { explainReceivers } from './summary/explain-receivers.ts';
 import {
   isSystemService,
   addRetainerHeader,
   addUserHeader,
   withoutSystemHeaders,
-} from '../cluster/access/system-names.js';
-import type { OperationRequest, PermissionHolder } from '../host/operations/operation-request.js';
-import { unchanged } from '../host/operations/tenant-call.js';
-import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
-import { levelChangeFields, levelDuration, levelQueryFields, requestedLevel } from './telemetry/log-level-fields.js';
-import { withTrace } from '../host/operations/trace-headers.js';
+} from '../cluster/access/system-names.ts';
+import type { OperationRequest, PermissionHolder } from '../host/operations/operation-request.ts';
+import { unchanged } from '../host/operations/tenant-call.ts';
+import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.ts';
+import { levelChangeFields, levelDuration, levelQueryFields, requestedLevel } from './telemetry/log-level-fields.ts';
+import { withTrace } from '../host/operations/trace-headers.ts';
 
 /** The result of `stats` when a summary is requested. */
 export type SummaryStats = Omit<NodeStats, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;

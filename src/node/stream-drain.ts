@@ -1,7 +1,7 @@
-import type { OpenStream } from '../cluster/rpc/serving/call-drain.js';
-import type { Clock } from '../base/clock.js';
-import { ClusterError } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
+import type { OpenStream } from '../cluster/rpc/serving/call-drain.ts';
+import type { Clock } from '../base/clock.ts';
+import { ClusterError } from '../base/errors.ts';
+import type { Logger } from '../base/logger.ts';
 
 /** How long streams may continue during a shutdown: in total, and without an item. */
 interface StreamLimits {

@@ -2,13 +2,13 @@
  * Translates the node's built-in methods for logins of a tenant. A tenant uses its own topic names: `input` maps them
  * to the names that they have in the cluster, and `output` maps results back and omits what the tenant must not see.
  */
-import { findOwnEvent, toClusterPatterns, toOwnMessage, toPublishedTopic } from '../cluster/access/tenant-bus.js';
-import type { BusEvent, Receipt } from '../cluster/bus/api.js';
-import type { ServiceInstance } from '../cluster/rpc/api.js';
-import { historyTag } from '../features/devices/legacy-routing.js';
-import { type TenantCall, unchanged } from '../host/operations/tenant-call.js';
-import { gracePeriodsTag, variablesTag } from '../state/resources/api/legacy-routing.js';
-import type { GuestInterest, GuestMessage } from './guests/guest-contract.js';
+import { findOwnEvent, toClusterPatterns, toOwnMessage, toPublishedTopic } from '../cluster/access/tenant-bus.ts';
+import type { BusEvent, Receipt } from '../cluster/bus/api.ts';
+import type { ServiceInstance } from '../cluster/rpc/api.ts';
+import { historyTag } from '../features/devices/legacy-routing.ts';
+import { type TenantCall, unchanged } from '../host/operations/tenant-call.ts';
+import { gracePeriodsTag, variablesTag } from '../state/resources/api/legacy-routing.ts';
+import type { GuestInterest, GuestMessage } from './guests/guest-contract.ts';
 
 const toMessage = (message: GuestMessage, tenant: string): GuestMessage => ({
   ...message,

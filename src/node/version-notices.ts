@@ -1,6 +1,6 @@
-import type { VersionMismatch } from '../cluster/bus/event-version.js';
-import type { VersionFallback } from '../cluster/rpc/calling/version-fallbacks.js';
-import type { HealthFinding } from '../host/node-health.js';
+import type { VersionMismatch } from '../cluster/bus/event-version.ts';
+import type { VersionFallback } from '../cluster/rpc/calling/version-fallbacks.ts';
+import type { HealthFinding } from '../host/node-health.ts';
 
 /** Converts a version fallback of this node's calls to a notice of the health check `version`. */
 export function fallbackToNotice({ service, expected, served }: VersionFallback): HealthFinding {

@@ -1,14 +1,14 @@
-import type { LinkPeer } from '../cluster/link/api.js';
-import type { LinkManager } from '../cluster/link/link-manager.js';
-import { type Address, findAddress } from '../base/address.js';
-import { BoundedMap } from '../base/collections/bounded-map.js';
-import type { NodeId } from '../base/ids.js';
-import type { Unlisten } from '../base/listeners.js';
-import { bytesToText, textToBytes } from '../base/text.js';
-import type { NodeEnvironment } from '../host/environment.js';
-import { dataDirectoryCapability } from '../host/member-traits.js';
-import { readProcessInfo } from '../io/nodejs/process-info.js';
-import type { NodeMembership } from './node-membership.js';
+import type { LinkPeer } from '../cluster/link/api.ts';
+import type { LinkManager } from '../cluster/link/link-manager.ts';
+import { type Address, findAddress } from '../base/address.ts';
+import { BoundedMap } from '../base/collections/bounded-map.ts';
+import type { NodeId } from '../base/ids.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import { bytesToText, textToBytes } from '../base/text.ts';
+import type { NodeEnvironment } from '../host/environment.ts';
+import { dataDirectoryCapability } from '../host/member-traits.ts';
+import { readProcessInfo } from '../io/nodejs/process-info.ts';
+import type { NodeMembership } from './node-membership.ts';
 
 /**
  * The capability with which a node announces on its links that it advertises the address of its own socket. Any other

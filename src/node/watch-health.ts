@@ -1,14 +1,14 @@
-import { timeToText } from '../base/date-text.js';
-import type { Unlisten } from '../base/listeners.js';
-import { healthOf, type HealthFinding } from '../host/node-health.js';
-import { expiresSoon } from '../host/expires-soon.js';
-import type { FeatureHost } from '../host/feature.js';
-import { healthMetrics } from '../host/health-metrics.js';
-import type { HostParts } from '../host/host-parts.js';
-import { healthAgeMaxMs, reportHealth } from '../host/report-health.js';
-import { keepUpdated } from '../io/metrics/metric-updates.js';
-import { spaceForFiles, headroomOf } from '../io/storage/disk-watch.js';
-import { listCertificateFailures, listCertificates, type Validity } from '../io/tls/used-certificates.js';
+import { timeToText } from '../base/date-text.ts';
+import type { Unlisten } from '../base/listeners.ts';
+import { healthOf, type HealthFinding } from '../host/node-health.ts';
+import { expiresSoon } from '../host/expires-soon.ts';
+import type { FeatureHost } from '../host/feature.ts';
+import { healthMetrics } from '../host/health-metrics.ts';
+import type { HostParts } from '../host/host-parts.ts';
+import { healthAgeMaxMs, reportHealth } from '../host/report-health.ts';
+import { keepUpdated } from '../io/metrics/metric-updates.ts';
+import { spaceForFiles, headroomOf } from '../io/storage/disk-watch.ts';
+import { listCertificateFailures, listCertificates, type Validity } from '../io/tls/used-certificates.ts';
 
 const mebibyte = 0x10_0000;
 

@@ -1,6 +1,6 @@
-import type { Random } from '../base/random.js';
-import { SimCluster } from './sim-cluster.js';
-import { addCount, type SimOutcome, toOutcome } from './sim-scenario.js';
+import type { Random } from '../base/random.ts';
+import { SimCluster } from './sim-cluster.ts';
+import { addCount, type SimOutcome, toOutcome } from './sim-scenario.ts';
 
 /** A kind of fault that `ChaosRun.inject` injects. It is also the name of the fault's counter. */
 export type ChaosFault = 'kills' | 'powerFailures' | 'partitions' | 'losses' | 'clockJumps' | 'stalls';

@@ -1,6 +1,6 @@
-import { after, type CancelTimer } from '../base/clock.js';
-import type { Random } from '../base/random.js';
-import type { SimCluster } from './sim-cluster.js';
+import { after, type CancelTimer } from '../base/clock.ts';
+import type { Random } from '../base/random.ts';
+import type { SimCluster } from './sim-cluster.ts';
 
 /**
  * Faults in which a machine keeps running, but is degraded. They last until they are repaired, even across restarts.

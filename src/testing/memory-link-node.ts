@@ -1,8 +1,8 @@
-import { assert } from '../base/assert.js';
-import { after, type Clock } from '../base/clock.js';
-import { emptyBytes } from '../base/bytes.js';
-import type { NodeId } from '../base/ids.js';
-import { Listeners, type Unlisten } from '../base/listeners.js';
+import { assert } from '../base/assert.ts';
+import { after, type Clock } from '../base/clock.ts';
+import { emptyBytes } from '../base/bytes.ts';
+import type { NodeId } from '../base/ids.ts';
+import { Listeners, type Unlisten } from '../base/listeners.ts';
 import type {
   ExchangeRequest,
   Link,
@@ -12,9 +12,9 @@ import type {
   Links,
   StreamAcceptor,
   StreamKind,
-} from '../cluster/link/api.js';
-import type { MemoryLinkOwner, MemoryLink } from './memory-link.js';
-import { MemoryMembership } from './memory-membership.js';
+} from '../cluster/link/api.ts';
+import type { MemoryLinkOwner, MemoryLink } from './memory-link.ts';
+import { MemoryMembership } from './memory-membership.ts';
 
 /** The part of `MemoryLinks` that a node uses. */
 export interface MemoryLinkHub {

@@ -1,8 +1,8 @@
-import { assert } from '../base/assert.js';
-import type { Clock } from '../base/clock.js';
-import { after, type MonotonicMs } from '../base/clock.js';
-import { payloadBytesMax } from '../base/limits.js';
-import { PayloadView } from '../base/payload-view.js';
+import { assert } from '../base/assert.ts';
+import type { Clock } from '../base/clock.ts';
+import { after, type MonotonicMs } from '../base/clock.ts';
+import { payloadBytesMax } from '../base/limits.ts';
+import { PayloadView } from '../base/payload-view.ts';
 import type {
   Interaction,
   Link,
@@ -14,8 +14,8 @@ import type {
   StreamKind,
   StreamRequest,
   StreamSink,
-} from '../cluster/link/api.js';
-import { streamErrorCodes } from '../cluster/link/api.js';
+} from '../cluster/link/api.ts';
+import { streamErrorCodes } from '../cluster/link/api.ts';
 
 /** The clock, limits and network conditions that both ends of a link share. */
 export interface LinkConditions {

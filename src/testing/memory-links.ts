@@ -1,14 +1,14 @@
-import { groupLoadCapability } from '../cluster/bus/lanes/load-reporter.js';
-import { traceCapability } from '../cluster/rpc/call-metadata.js';
-import { shapesCapability } from '../io/codec/msgpack-codec.js';
-import { assert, must } from '../base/assert.js';
-import { after, type Clock } from '../base/clock.js';
-import type { NodeId } from '../base/ids.js';
-import { wireVersion } from '../base/limits.js';
-import type { LinkEndReason, LinkRole, Links } from '../cluster/link/api.js';
-import { MemoryLinkNode } from './memory-link-node.js';
-import { MemoryLink, type LinkConditions } from './memory-link.js';
-import { memoryMember, type MemoryMembership } from './memory-membership.js';
+import { groupLoadCapability } from '../cluster/bus/lanes/load-reporter.ts';
+import { traceCapability } from '../cluster/rpc/call-metadata.ts';
+import { shapesCapability } from '../io/codec/msgpack-codec.ts';
+import { assert, must } from '../base/assert.ts';
+import { after, type Clock } from '../base/clock.ts';
+import type { NodeId } from '../base/ids.ts';
+import { wireVersion } from '../base/limits.ts';
+import type { LinkEndReason, LinkRole, Links } from '../cluster/link/api.ts';
+import { MemoryLinkNode } from './memory-link-node.ts';
+import { MemoryLink, type LinkConditions } from './memory-link.ts';
+import { memoryMember, type MemoryMembership } from './memory-membership.ts';
 
 export interface MemoryLinksOptions {
   /**

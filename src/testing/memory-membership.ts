@@ -1,8 +1,8 @@
-import { ClusterError } from '../base/errors.js';
-import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../base/limits.js';
-import { Listeners, type Unlisten } from '../base/listeners.js';
-import type { NodeId } from '../base/ids.js';
-import type { DigestSource, LinkEvidence, Member, MemberEvent, Membership } from '../cluster/membership/api.js';
+import { ClusterError } from '../base/errors.ts';
+import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../base/limits.ts';
+import { Listeners, type Unlisten } from '../base/listeners.ts';
+import type { NodeId } from '../base/ids.ts';
+import type { DigestSource, LinkEvidence, Member, MemberEvent, Membership } from '../cluster/membership/api.ts';
 
 /**
  * A fake `Membership` for tests of the modules above it. It runs no gossip: the test decides with `update` which nodes

@@ -1,18 +1,18 @@
-import { after, type CancelTimer, type Clock } from '../base/clock.js';
-import { ClusterError } from '../base/errors.js';
-import { Listeners, type Unlisten } from '../base/listeners.js';
-import { nextTurn } from '../base/time/waiting.js';
-import { KeyStore } from '../state/registry/machine/key-store.js';
-import { RegistryClient } from '../state/registry/client/registry-client.js';
-import { NodeClock } from '../io/nodejs/node-clock.js';
+import { after, type CancelTimer, type Clock } from '../base/clock.ts';
+import { ClusterError } from '../base/errors.ts';
+import { Listeners, type Unlisten } from '../base/listeners.ts';
+import { nextTurn } from '../base/time/waiting.ts';
+import { KeyStore } from '../state/registry/machine/key-store.ts';
+import { RegistryClient } from '../state/registry/client/registry-client.ts';
+import { NodeClock } from '../io/nodejs/node-clock.ts';
 import type {
   ChangeFollower,
   RegistryBackend,
   RegistryContext,
   RegistryProvider,
-} from '../state/registry/api/registry-backend.js';
-import type { Registry } from '../state/registry/api.js';
-import { testClientOptions } from './registry-test-client.js';
+} from '../state/registry/api/registry-backend.ts';
+import type { Registry } from '../state/registry/api.ts';
+import { testClientOptions } from './registry-test-client.ts';
 
 /** A registry in the memory of one process, for tests: give the same one to each `createNode({ registry })`. */
 export class MemoryRegistry implements RegistryProvider {

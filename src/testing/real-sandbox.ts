@@ -5,11 +5,11 @@ import nodeModule from 'node:module';
 import { Socket } from 'node:net';
 import { types } from 'node:util';
 import { runInThisContext } from 'node:vm';
-import { readField } from '../base/errors.js';
-import { drawUnit } from '../base/random.js';
-import { captureContext } from '../io/nodejs/async-context.js';
-import type { ProgramTime, SimProcess } from './explore/program-time.js';
-import { afterRealTurn } from './real-turn.js';
+import { readField } from '../base/errors.ts';
+import { drawUnit } from '../base/random.ts';
+import { captureContext } from '../io/nodejs/async-context.ts';
+import type { ProgramTime, SimProcess } from './explore/program-time.ts';
+import { afterRealTurn } from './real-turn.ts';
 
 /** The simulation run whose code executes in a sandbox. */
 export interface Sandboxed {

@@ -1,7 +1,7 @@
-import type { Clock } from '../base/clock.js';
-import { silentLogger } from '../base/logger.js';
-import type { RegistryClientOptions } from '../state/registry/client/registry-client.js';
-import type { ProcessFacts } from '../base/process-info.js';
+import type { Clock } from '../base/clock.ts';
+import { silentLogger } from '../base/logger.ts';
+import type { RegistryClientOptions } from '../state/registry/client/registry-client.ts';
+import type { ProcessFacts } from '../base/process-info.ts';
 
 /** Returns placeholder process info for a simulated host. */
 export function simulatedProcessInfo(hostName: string): ProcessFacts {

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
-import { addCount, chooseSeeds, type SimOutcome, type SimScenario, trySeed } from './sim-scenario.js';
-import { simScenarios } from './sim-scenarios.js';
+import { addCount, chooseSeeds, type SimOutcome, type SimScenario, trySeed } from './sim-scenario.ts';
+import { simScenarios } from './sim-scenarios.ts';
 
 /**
  * The command `npm run sim -- [scenario...] --from N --seeds N`, which searches for bugs by deterministic simulation. A

@@ -1,8 +1,8 @@
-import { must } from '../base/assert.js';
-import { after, type Clock } from '../base/clock.js';
-import { ClusterError } from '../base/errors.js';
-import type { Random } from '../base/random.js';
-import { SimFile, type SurvivalMode } from './sim-file.js';
+import { must } from '../base/assert.ts';
+import { after, type Clock } from '../base/clock.ts';
+import { ClusterError } from '../base/errors.ts';
+import type { Random } from '../base/random.ts';
+import { SimFile, type SurvivalMode } from './sim-file.ts';
 
 /** The faults of a simulated disk. Percentages are shares of the calls. */
 export interface DiskFaults {

@@ -1,4 +1,4 @@
-import type { Random } from '../base/random.js';
+import type { Random } from '../base/random.ts';
 
 /** Which unsynced sectors survive a power failure: none, all, a prefix, or a random subset. */
 export type SurvivalMode = 'nothing' | 'everything' | 'beginning' | 'some';

@@ -1,7 +1,7 @@
-import { ClusterError } from '../base/errors.js';
-import type { DiskSpace, FileEntry, Files, OpenFile } from '../io/storage/files.js';
-import type { SimDisk } from './sim-disk.js';
-import { SimFile } from './sim-file.js';
+import { ClusterError } from '../base/errors.ts';
+import type { DiskSpace, FileEntry, Files, OpenFile } from '../io/storage/files.ts';
+import type { SimDisk } from './sim-disk.ts';
+import { SimFile } from './sim-file.ts';
 
 /**
  * The `Files` interface of the storage layer on a simulated disk, so that the real storage code can be tested against

@@ -2,10 +2,10 @@
  * Fault injection for the simulated network. An edge here is the direction from one machine to another, as in a graph.
  * A dial is an attempt to open a connection, and a stream is the data of a connection.
  */
-import type { ArrivalKind, DialFate, NetworkConditions } from '../io/transport/network-conditions.js';
-import { drawUnit, type Random } from '../base/random.js';
-import type { SimHost } from './simulator-host.js';
-import type { Simulator } from './simulator.js';
+import type { ArrivalKind, DialFate, NetworkConditions } from '../io/transport/network-conditions.ts';
+import { drawUnit, type Random } from '../base/random.ts';
+import type { SimHost } from './simulator-host.ts';
+import type { Simulator } from './simulator.ts';
 
 /**
  * Faults of the traffic from one machine to another. Delay and loss also apply to connections, where lost data is

@@ -1,11 +1,11 @@
-import { MemoryNetwork } from '../io/transport/memory-network.js';
-import type { Clock } from '../base/clock.js';
-import type { Connections } from '../io/transport/connections.js';
-import type { Datagrams } from '../io/transport/datagrams.js';
-import { SimFaults } from './sim-network-faults.js';
-import { SimHost, type SimHostOptions } from './simulator-host.js';
-import type { Simulator } from './simulator.js';
-import { SimDisk } from './sim-disk.js';
+import { MemoryNetwork } from '../io/transport/memory-network.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Connections } from '../io/transport/connections.ts';
+import type { Datagrams } from '../io/transport/datagrams.ts';
+import { SimFaults } from './sim-network-faults.ts';
+import { SimHost, type SimHostOptions } from './simulator-host.ts';
+import type { Simulator } from './simulator.ts';
+import { SimDisk } from './sim-disk.ts';
 
 /** The clock, network and disk that a node on a simulated machine uses. */
 export interface SimMachine {

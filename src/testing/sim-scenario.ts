@@ -2,7 +2,7 @@
  * The types and helpers that all scenarios of `npm run sim` share. A seed is the number from which a simulation draws
  * all its random choices, so it identifies one reproducible run. A search runs a scenario with many seeds.
  */
-import type { Simulator } from './simulator.js';
+import type { Simulator } from './simulator.ts';
 
 /** The result of one seed. */
 export interface SimOutcome {

@@ -1,8 +1,8 @@
-import type { ArrivalKind } from '../io/transport/network-conditions.js';
-import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../base/clock.js';
-import type { Random } from '../base/random.js';
-import { machineToWallMs } from '../base/time/cautious-time.js';
-import type { Simulator } from './simulator.js';
+import type { ArrivalKind } from '../io/transport/network-conditions.ts';
+import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../base/clock.ts';
+import type { Random } from '../base/random.ts';
+import { machineToWallMs } from '../base/time/cautious-time.ts';
+import type { Simulator } from './simulator.ts';
 
 /** Options of a simulated machine. */
 export interface SimHostOptions {

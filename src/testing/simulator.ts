@@ -1,8 +1,8 @@
-import { assert, type InvariantWatch, must, watchInvariants } from '../base/assert.js';
-import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../base/clock.js';
-import { type Random, SeededRandom } from '../base/random.js';
-import { TimerQueue } from '../base/time/timer-queue.js';
-import { afterPromises, afterRealTurn } from './real-turn.js';
+import { assert, type InvariantWatch, must, watchInvariants } from '../base/assert.ts';
+import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../base/clock.ts';
+import { type Random, SeededRandom } from '../base/random.ts';
+import { TimerQueue } from '../base/time/timer-queue.ts';
+import { afterPromises, afterRealTurn } from './real-turn.ts';
 
 /** Options of a simulation. */
 export interface SimulatorOptions {

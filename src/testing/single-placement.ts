@@ -4,9 +4,9 @@
  * are hashed into slots, which are the units that move between nodes, and a record is the stored value of one key.
  * Here, one node owns everything and nothing is replicated.
  */
-import { after, type Clock } from '../base/clock.js';
-import { ClusterError } from '../base/errors.js';
-import { keyToSlot } from '../state/placement/machine/key-slot.js';
+import { after, type Clock } from '../base/clock.ts';
+import { ClusterError } from '../base/errors.ts';
+import { keyToSlot } from '../state/placement/machine/key-slot.ts';
 import type {
   CallResult,
   KeyCall,
@@ -17,7 +17,7 @@ import type {
   RoleInfo,
   WriteReceipt,
   RecordTest,
-} from '../state/placement/api.js';
+} from '../state/placement/api.ts';
 
 /**
  * An in-memory placement for a single node, for tests of modules that store records. It owns all slots of a role from

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
-import { AbortListener } from '../../src/base/abort-listener.js';
+import { AbortListener } from '../../src/base/abort-listener.ts';
 
 describe('base/abort-listener', () => {
   it('shares one event listener between all callbacks, and removes it when the last one stops', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ByteReader, ByteWriter, sameBytes } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter, sameBytes } from '../../src/base/bytes.ts';
 
 describe('ByteWriter', () => {
   it('lets a caller write directly to the buffer between its own writes', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import { findDataError, isData, toDataOfThisRealm } from '../../src/base/data.js';
+import { findDataError, isData, toDataOfThisRealm } from '../../src/base/data.ts';
 
 describe('base/data', () => {
   it('reports the path of a circular reference', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readErrorBody, writeErrorBody } from '../../src/base/error-body.js';
-import { ClusterError, mayHaveRun } from '../../src/base/errors.js';
-import { textToBytes } from '../../src/base/text.js';
-import { fuzzRuns } from '../fuzz-runs.js';
+import { readErrorBody, writeErrorBody } from '../../src/base/error-body.ts';
+import { ClusterError, mayHaveRun } from '../../src/base/errors.ts';
+import { textToBytes } from '../../src/base/text.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
 
 const quiet = { node: 'here', exposeStacks: false };
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { errorToLine, errorToLines, toErrorRecord } from '../../src/base/error-record.js';
+import { errorToLine, errorToLines, toErrorRecord } from '../../src/base/error-record.ts';
 
 describe('the record of an error', () => {
   for (const [thrown, line] of [

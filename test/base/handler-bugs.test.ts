@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { limitStacks, logHandlerBug } from '../../src/base/handler-bugs.js';
-import { createLogger, type Logger } from '../../src/base/logger.js';
-import { type LogEntry, RepeatLimitLogger } from '../../src/io/nodejs/repeat-limit-logger.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { limitStacks, logHandlerBug } from '../../src/base/handler-bugs.ts';
+import { createLogger, type Logger } from '../../src/base/logger.ts';
+import { type LogEntry, RepeatLimitLogger } from '../../src/io/nodejs/repeat-limit-logger.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('the log of handler bugs', () => {
   const methods = Array.from({ length: 50 }, (_, index) => `method${index}`);

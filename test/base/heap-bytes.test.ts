@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { toHeapBytes, toObjectBytes } from '../../src/base/heap-bytes.js';
+import { toHeapBytes, toObjectBytes } from '../../src/base/heap-bytes.ts';
 
 describe('the estimated heap of a value', () => {
   for (const estimate of [toHeapBytes, toObjectBytes]) {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type HeapRow, heapTable, nearlyFullShare, shareOfHeap, urgentShare } from '../../src/base/heap-table.js';
+import { type HeapRow, heapTable, nearlyFullShare, shareOfHeap, urgentShare } from '../../src/base/heap-table.ts';
 
 const rows: Readonly<Record<string, HeapRow>> = heapTable;
 const sharesOf = (group: string): number[] =>

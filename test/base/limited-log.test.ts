@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { LimitedLog } from '../../src/base/limited-log.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { LimitedLog } from '../../src/base/limited-log.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('a rate-limited log', () => {
   it('writes a limited number of lines per minute, then reports how many it suppressed', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Listeners } from '../../src/base/listeners.js';
+import { Listeners } from '../../src/base/listeners.ts';
 
 describe('base/listeners', () => {
   it('are all called when one throws, and pass each error to an optional handler', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { completeLogger } from '../../src/base/logger.js';
+import { completeLogger } from '../../src/base/logger.ts';
 
 describe('a user-supplied logger', () => {
   it('receives warnings as errors if it has no warn method', () => {

@@ -1,7 +1,7 @@
 import { deepEqual, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { losesDigits, parseExactJson, parseJson } from '../../src/base/parse-json.js';
-import { fuzzRuns } from '../fuzz-runs.js';
+import { losesDigits, parseExactJson, parseJson } from '../../src/base/parse-json.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
 
 describe('parseJson', () => {
   it('round-trips every JavaScript number and preserves all digits with losesDigits', async () => {

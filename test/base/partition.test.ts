@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findKeyPartition, findTopicPartition } from '../../src/base/partition.js';
+import { findKeyPartition, findTopicPartition } from '../../src/base/partition.ts';
 
 describe('the partition of a key', () => {
   it('is the same in every release', () => {

@@ -1,10 +1,10 @@
 import { deepEqual, equal, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { findDataError } from '../../src/base/data.js';
-import { parseExactJson } from '../../src/base/parse-json.js';
-import { findDataErrorInSlices, parseExactJsonInSlices, parseJsonInSlices } from '../../src/base/sliced-json.js';
-import { finishNow } from '../../src/base/time/slices.js';
-import { fuzzRuns } from '../fuzz-runs.js';
+import { findDataError } from '../../src/base/data.ts';
+import { parseExactJson } from '../../src/base/parse-json.ts';
+import { findDataErrorInSlices, parseExactJsonInSlices, parseJsonInSlices } from '../../src/base/sliced-json.ts';
+import { finishNow } from '../../src/base/time/slices.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
 
 /** The text of the value shows the order of its fields too. */
 function outcomeOf(parse: () => unknown): unknown {

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { textToBytes, utf8Length } from '../../src/base/text.js';
+import { textToBytes, utf8Length } from '../../src/base/text.ts';
 
 describe('base/text', () => {
   it('counts the UTF-8 bytes of a string, including lone surrogates', async () => {

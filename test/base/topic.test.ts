@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ClusterError } from '../../src/base/errors.js';
+import { ClusterError } from '../../src/base/errors.ts';
 import {
   findTopicError,
   matchesPattern,
@@ -12,8 +12,8 @@ import {
   segmentToText,
   topicSegment,
   topicToSegments,
-} from '../../src/base/topic.js';
-import { fuzzRuns } from '../fuzz-runs.js';
+} from '../../src/base/topic.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
 
 describe('base/topic', () => {
   it('matches and measures a written pattern like its expansion', async () => {

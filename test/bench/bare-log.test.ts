@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from '../../bench/plant/bare-log.js';
+import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from '../../bench/plant/bare-log.ts';
 
 describe('the log of the bare-socket baseline', () => {
   const toPacket = (topic: string): Buffer =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { besideMosquitto, type Passage } from '../../bench/bridge/mqtt.js';
-import { figureLine } from '../../bench/harness/lines.js';
-import { someMachine } from './some-machine.js';
+import { besideMosquitto, type Passage } from '../../bench/bridge/mqtt.ts';
+import { figureLine } from '../../bench/harness/lines.ts';
+import { someMachine } from './some-machine.ts';
 
 const subject = { bench: 'bridge', case: 'live', peer: 'scalebus', payload: '', concurrency: 1 };
 

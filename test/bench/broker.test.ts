@@ -38,7 +38,7 @@ describe('the server of a broker', () => {
 function startRunner(listener: Server): ChildProcess {
   const address = listener.address();
   assert.ok(typeof address === 'object' && address !== null);
-  const args = ['--import', 'tsx', '--input-type=module', '-e', runner, address.port.toString()];
+  const args = ['--input-type=module', '-e', runner, address.port.toString()];
   return spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { entries } from '../../bench/contenders.js';
-import { lostOf } from '../../bench/suite/bus.js';
+import { entries } from '../../bench/contenders.ts';
+import { lostOf } from '../../bench/suite/bus.ts';
 
 describe('an event that is lost while all processes are alive', () => {
   it('fails the run for scalebus and the bare sockets, as does a duplicate', () => {

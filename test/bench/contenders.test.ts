@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { chooseEntries, entries, familyOf, joinersOf } from '../../bench/contenders.js';
-import { peerVersions } from '../../bench/harness/report.js';
+import { chooseEntries, entries, familyOf, joinersOf } from '../../bench/contenders.ts';
+import { peerVersions } from '../../bench/harness/report.ts';
 
 describe('bench contenders', () => {
   it('have different names, and adapters and packages that exist', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { findDigest, withDigest } from '../../bench/harness/digest.js';
+import { findDigest, withDigest } from '../../bench/harness/digest.ts';
 
 describe('bench digest', () => {
   it('replaces only the content between the markers', () => {

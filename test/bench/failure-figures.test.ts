@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { assertAccounted, failureFigures, type FailureSeen } from '../../bench/suite/failure-figures.js';
+import { assertAccounted, failureFigures, type FailureSeen } from '../../bench/suite/failure-figures.ts';
 
 type LossReport = FailureSeen['result']['told'][number];
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Sheet } from '../../bench/harness/sheet.js';
+import { Sheet } from '../../bench/harness/sheet.ts';
 import {
   addTrends,
   judgeTrends,
@@ -7,7 +7,7 @@ import {
   type Sample,
   sampleCount,
   sampleFigures,
-} from '../../bench/plant/flatness.js';
+} from '../../bench/plant/flatness.ts';
 
 const level: Sample = { 'live MiB': 150, 'resident MiB': 500, 'open files': 3100, 'CPU us': 400 };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { OverloadError } from '../../bench/plant/costs.js';
-import type { Load } from '../../bench/plant/fleet.js';
-import { findHighestRate } from '../../bench/plant/highest-rate.js';
+import { OverloadError } from '../../bench/plant/costs.ts';
+import type { Load } from '../../bench/plant/fleet.ts';
+import { findHighestRate } from '../../bench/plant/highest-rate.ts';
 
 describe('the search for the highest rate of the plant', () => {
   it('steps down from the rate of a short load to one that is sustained for a minute', async () => {

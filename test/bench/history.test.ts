@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { dayMs, days, listBatches, reportsOfDevice } from '../../bench/history/readings.js';
-import { compareRows, type Row } from '../../bench/history/system.js';
+import { dayMs, days, listBatches, reportsOfDevice } from '../../bench/history/readings.ts';
+import { compareRows, type Row } from '../../bench/history/system.ts';
 
 describe('the history bench', () => {
   it('generates deterministic reports, with increasing times within the month', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { measureInterest } from '../../bench/suite/interest-run.js';
+import { measureInterest } from '../../bench/suite/interest-run.ts';
 
 describe('bench/interest-run', function interestRun() {
   this.timeout(120_000);

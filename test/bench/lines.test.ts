@@ -3,10 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { commitOf, figureLine, type Line, parseLines } from '../../bench/harness/lines.js';
-import { costOf, memoryAlone } from '../../bench/harness/run.js';
-import { absentTexts, amount, tableText } from '../../bench/harness/table.js';
-import { someMachine as machine } from './some-machine.js';
+import { commitOf, figureLine, type Line, parseLines } from '../../bench/harness/lines.ts';
+import { costOf, memoryAlone } from '../../bench/harness/run.ts';
+import { absentTexts, amount, tableText } from '../../bench/harness/table.ts';
+import { someMachine as machine } from './some-machine.ts';
 
 const subject = { bench: 'rpc', case: '100 B x64', peer: 'scalebus', payload: '100 B', concurrency: 64 };
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { closedLoop } from '../../bench/harness/closed-loop.js';
-import { openLoop } from '../../bench/harness/open-loop.js';
-import { Samples } from '../../bench/harness/samples.js';
+import { closedLoop } from '../../bench/harness/closed-loop.ts';
+import { openLoop } from '../../bench/harness/open-loop.ts';
+import { Samples } from '../../bench/harness/samples.ts';
 
 const pool = [1, 2, 3, 4];
 const samples = new Samples();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Traffic } from '../../bench/mqtt/clients.js';
-import { type Side, Sides } from '../../bench/mqtt/sides.js';
+import type { Traffic } from '../../bench/mqtt/clients.ts';
+import { type Side, Sides } from '../../bench/mqtt/sides.ts';
 
 const clean: Traffic = { topics: 1, subscribers: 1, qos: 1, burst: 1 };
 const lengths = { rounds: 2, seconds: 1, warmSeconds: 0 };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type BenchOptions, isKept, parseOptions } from '../../bench/options.js';
+import { type BenchOptions, isKept, parseOptions } from '../../bench/options.ts';
 
 const names = ['all', 'rpc', 'bus'];
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { pause } from '../../bench/harness/clock.js';
-import { compile } from '../../bench/harness/compile.js';
-import type { Given } from '../../bench/plant/reports.js';
-import { withSystem } from '../../bench/plant/systems.js';
+import { pause } from '../../bench/harness/clock.ts';
+import { compile } from '../../bench/harness/compile.ts';
+import type { Given } from '../../bench/plant/reports.ts';
+import { withSystem } from '../../bench/plant/systems.ts';
 
 /** At least twice the highest rate of three nodes on two cores, which bench/RESULTS.md gives. */
 const rate = 12_000;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { goals, highestCase, idleCase, ordinaryCase } from '../../bench/goals.js';
-import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
-import { nextPage, pageText, parsePage, renewPage, replaceCases } from '../../bench/harness/page.js';
-import { sizingText } from '../../bench/harness/sizing.js';
-import { suites } from '../../bench/suites.js';
-import { someMachine as early } from './some-machine.js';
+import { goals, highestCase, idleCase, ordinaryCase } from '../../bench/goals.ts';
+import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.ts';
+import { nextPage, pageText, parsePage, renewPage, replaceCases } from '../../bench/harness/page.ts';
+import { sizingText } from '../../bench/harness/sizing.ts';
+import { suites } from '../../bench/suites.ts';
+import { someMachine as early } from './some-machine.ts';
 
 const late: Machine = { ...early, at: '2026-01-02T00:00:00.000Z' };
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesOf, iotEvent, isSame, makePool, parsePayload, payloadText, textOf } from '../../bench/payload.js';
+import { bytesOf, iotEvent, isSame, makePool, parsePayload, payloadText, textOf } from '../../bench/payload.ts';
 
 describe('bench payload', () => {
   it('generates a device event of about 230 bytes as JSON, with five numbers and two strings', () => {

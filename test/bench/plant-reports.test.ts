@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { checkKept, type Sent, temperatureMax, toPayload } from '../../bench/plant/reports.js';
+import { checkKept, type Sent, temperatureMax, toPayload } from '../../bench/plant/reports.ts';
 
 describe('the check of the plant', () => {
   const sent: Sent = { count: 240, devices: 120, firstHot: 0 };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Profiler } from '../../bench/harness/profile.js';
+import { Profiler } from '../../bench/harness/profile.ts';
 
 describe('profiles of measured processes', () => {
   it('write one file for each span, named for the process', async () => {

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { benches } from '../../bench/catalogue.js';
-import { goals } from '../../bench/goals.js';
-import { rootDir } from '../../bench/harness/paths.js';
-import { makeReport } from '../../bench/harness/report.js';
-import { type BenchOptions, parseOptions } from '../../bench/options.js';
-import { others } from '../../bench/others.js';
-import { profilingTools } from '../../bench/profiling-tools.js';
-import { chooseSuites, suites } from '../../bench/suites.js';
-import { typescriptFlags } from '../integration/process-fixture.js';
+import { benches } from '../../bench/catalogue.ts';
+import { goals } from '../../bench/goals.ts';
+import { rootDir } from '../../bench/harness/paths.ts';
+import { makeReport } from '../../bench/harness/report.ts';
+import { type BenchOptions, parseOptions } from '../../bench/options.ts';
+import { others } from '../../bench/others.ts';
+import { profilingTools } from '../../bench/profiling-tools.ts';
+import { chooseSuites, suites } from '../../bench/suites.ts';
 
 const names = ['all', ...[...benches, ...others].map(({ name }) => name)];
 
@@ -21,7 +20,7 @@ describe('the profiling tools', () => {
   });
 
   it('are listed separately by --list', () => {
-    const args = [...typescriptFlags, 'bench/main.ts', '--list'];
+    const args = ['bench/main.ts', '--list'];
     const { stdout } = spawnSync(process.execPath, args, { cwd: rootDir, encoding: 'utf8' });
     const [benchmarks = '', tools = ''] = stdout.split('\n\n');
     assertApart(findAll(benchmarks, /^ *([\w-]+) {2}/gm), findAll(tools, /^ *([\w-]+) {2}/gm));

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { comparisonText } from '../../bench/harness/comparison.js';
-import { figureLine, type FigureLine } from '../../bench/harness/lines.js';
-import { nextPage } from '../../bench/harness/page.js';
-import { bestLines, tableText } from '../../bench/harness/table.js';
-import { judge } from '../../bench/harness/verdicts.js';
-import { someMachine } from './some-machine.js';
+import { comparisonText } from '../../bench/harness/comparison.ts';
+import { figureLine, type FigureLine } from '../../bench/harness/lines.ts';
+import { nextPage } from '../../bench/harness/page.ts';
+import { bestLines, tableText } from '../../bench/harness/table.ts';
+import { judge } from '../../bench/harness/verdicts.ts';
+import { someMachine } from './some-machine.ts';
 
 const name = '100 B x64';
 const late = { ...someMachine, node: 'v24.0.0', at: '2027-01-01T00:00:00.000Z' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { Receiver } from '../../bench/child/bus.js';
-import type { Setup } from '../../bench/contender.js';
-import { iotEvent } from '../../bench/payload.js';
+import { Receiver } from '../../bench/child/bus.ts';
+import type { Setup } from '../../bench/contender.ts';
+import { iotEvent } from '../../bench/payload.ts';
 
 const setup: Setup = {
   payload: 'iot',

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { compile } from '../../bench/harness/compile.js';
-import { check, measureLoad } from '../../bench/plant/costs.js';
-import { findMissing, replicatedPeers, withSystem } from '../../bench/plant/systems.js';
-import { skipBecause } from '../servers/needs.js';
+import { compile } from '../../bench/harness/compile.ts';
+import { check, measureLoad } from '../../bench/plant/costs.ts';
+import { findMissing, replicatedPeers, withSystem } from '../../bench/plant/systems.ts';
+import { skipBecause } from '../servers/needs.ts';
 
 const devices = 30;
 const load = { rate: 100, seconds: 1 };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { figureLine, type FigureLine, type Line } from '../../bench/harness/lines.js';
-import { makeReport } from '../../bench/harness/report.js';
-import { escapeXml, plotSvg } from '../../bench/harness/svg.js';
-import { someMachine as machine } from './some-machine.js';
+import { figureLine, type FigureLine, type Line } from '../../bench/harness/lines.ts';
+import { makeReport } from '../../bench/harness/report.ts';
+import { escapeXml, plotSvg } from '../../bench/harness/svg.ts';
+import { someMachine as machine } from './some-machine.ts';
 
 const benches = [{ name: 'rpc', summary: 'request and response' }];
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Engine, type Sink, toActor } from '../../bench/rules/work.js';
+import { type Engine, type Sink, toActor } from '../../bench/rules/work.ts';
 
 describe('the averages of the rules bench', () => {
   it('are measured if the windows have every report', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { BenchOptions } from '../../bench/options.js';
-import { parseOptions } from '../../bench/options.js';
-import { Run } from '../../bench/harness/run.js';
-import { absentTexts } from '../../bench/harness/table.js';
-import { itself } from '../../bench/contenders.js';
+import type { BenchOptions } from '../../bench/options.ts';
+import { parseOptions } from '../../bench/options.ts';
+import { Run } from '../../bench/harness/run.ts';
+import { absentTexts } from '../../bench/harness/table.ts';
+import { itself } from '../../bench/contenders.ts';
 
 const one = { name: 'a case', payload: undefined, concurrency: 1 };
 

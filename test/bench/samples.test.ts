@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Samples } from '../../bench/harness/samples.js';
+import { Samples } from '../../bench/harness/samples.ts';
 
 describe('bench samples', () => {
   it('finds percentiles within a thousandth', () => {

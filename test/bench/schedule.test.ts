@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Entry } from '../../bench/contender.js';
-import { nextShare, turnsOf } from '../../bench/harness/schedule.js';
+import type { Entry } from '../../bench/contender.ts';
+import { nextShare, turnsOf } from '../../bench/harness/schedule.ts';
 
 describe('bench schedule', () => {
   const entries = ['scalebus', 'limit', 'nats', 'cote'].map(entryOf);

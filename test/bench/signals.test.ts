@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { sendSignal } from '../../bench/harness/signals.js';
-import { skipBecause } from '../servers/needs.js';
+import { sendSignal } from '../../bench/harness/signals.ts';
+import { skipBecause } from '../servers/needs.ts';
 
 describe('a signal to a server', () => {
   it('has stopped all threads when SIGSTOP returns', async function allThreads() {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { until } from '../../bench/harness/clock.js';
-import { dial, FrameReader, listen, SlabWriter } from '../../bench/limit/slab.js';
+import { until } from '../../bench/harness/clock.ts';
+import { dial, FrameReader, listen, SlabWriter } from '../../bench/limit/slab.ts';
 
 describe('the frame reader of the bare-socket baseline', () => {
   it('does not overwrite frames until the promises that they settle have run', () => {

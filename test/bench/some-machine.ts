@@ -1,4 +1,4 @@
-import type { Machine } from '../../bench/harness/lines.js';
+import type { Machine } from '../../bench/harness/lines.ts';
 
 /** A machine that lines may come from. */
 export const someMachine: Machine = {

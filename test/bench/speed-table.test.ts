@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import type { PhaseFigures } from '../../bench/fleet/storm/measure-phase.js';
-import { addStormLines, type StormResult } from '../../bench/fleet/storm/storm-lines.js';
-import { parseStormOptions } from '../../bench/fleet/storm/storm-options.js';
-import { jobCases, ordinaryCase, shortLingerCase } from '../../bench/goals.js';
-import { comparisonText, glanceText } from '../../bench/harness/comparison.js';
-import { budgetSpent, figureLine, type FigureLine, type Line } from '../../bench/harness/lines.js';
-import { nextPage } from '../../bench/harness/page.js';
-import { Sheet } from '../../bench/harness/sheet.js';
-import { someMachine } from './some-machine.js';
+import type { PhaseFigures } from '../../bench/fleet/storm/measure-phase.ts';
+import { addStormLines, type StormResult } from '../../bench/fleet/storm/storm-lines.ts';
+import { parseStormOptions } from '../../bench/fleet/storm/storm-options.ts';
+import { jobCases, ordinaryCase, shortLingerCase } from '../../bench/goals.ts';
+import { comparisonText, glanceText } from '../../bench/harness/comparison.ts';
+import { budgetSpent, figureLine, type FigureLine, type Line } from '../../bench/harness/lines.ts';
+import { nextPage } from '../../bench/harness/page.ts';
+import { Sheet } from '../../bench/harness/sheet.ts';
+import { someMachine } from './some-machine.ts';
 
 // All figures in this file are made up.
 const three = 'scalebus-three-nodes';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { compareRounds, isBeyondNoise, median, splitNoise, spread, tidyNumber } from '../../bench/harness/stats.js';
-import { drawUnit, SeededRandom } from '../../src/base/random.js';
+import { compareRounds, isBeyondNoise, median, splitNoise, spread, tidyNumber } from '../../bench/harness/stats.ts';
+import { drawUnit, SeededRandom } from '../../src/base/random.ts';
 
 describe('bench statistics', () => {
   it('takes the middle value, or the mean of the two middle ones', () => {

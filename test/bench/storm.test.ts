@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { untilReplicated } from '../../bench/fleet/storm/collector.js';
-import { toLoginRate } from '../../bench/fleet/storm/measure-phase.js';
-import { countLost } from '../../bench/fleet/storm/run-storm.js';
-import { StormFleet } from '../../bench/fleet/storm/storm-fleet.js';
-import { hasStormFlag, parseStormOptions } from '../../bench/fleet/storm/storm-options.js';
-import { until } from '../../bench/harness/clock.js';
-import { type DeviceSetup, type Ending, RoamingDevice } from '../../bench/plant/roaming-device.js';
+import { untilReplicated } from '../../bench/fleet/storm/collector.ts';
+import { toLoginRate } from '../../bench/fleet/storm/measure-phase.ts';
+import { countLost } from '../../bench/fleet/storm/run-storm.ts';
+import { StormFleet } from '../../bench/fleet/storm/storm-fleet.ts';
+import { hasStormFlag, parseStormOptions } from '../../bench/fleet/storm/storm-options.ts';
+import { until } from '../../bench/harness/clock.ts';
+import { type DeviceSetup, type Ending, RoamingDevice } from '../../bench/plant/roaming-device.ts';
 
 type Answer = (packet: Packet, socket: Socket) => unknown;
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { orderRound, type Start, takeTurns } from '../../bench/harness/turns.js';
+import { orderRound, type Start, takeTurns } from '../../bench/harness/turns.ts';
 
 const plan = { batches: 2, roundsPerBatch: 2, hasRestarts: false };
 

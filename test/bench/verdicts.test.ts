@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { figureLine, type Line, type Machine, wholeBench } from '../../bench/harness/lines.js';
-import { addRows } from '../../bench/harness/program-lines.js';
-import { Sheet } from '../../bench/harness/sheet.js';
-import { type Goal, judge, verdictRows } from '../../bench/harness/verdicts.js';
-import { someMachine } from './some-machine.js';
+import { figureLine, type Line, type Machine, wholeBench } from '../../bench/harness/lines.ts';
+import { addRows } from '../../bench/harness/program-lines.ts';
+import { Sheet } from '../../bench/harness/sheet.ts';
+import { type Goal, judge, verdictRows } from '../../bench/harness/verdicts.ts';
+import { someMachine } from './some-machine.ts';
 
 const goal: Goal = {
   bench: 'plant',

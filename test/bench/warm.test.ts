@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { isWarm } from '../../bench/harness/warm.js';
+import { isWarm } from '../../bench/harness/warm.ts';
 
 describe('a warm-up', () => {
   it('ends as soon as a fast contender has done enough operations', () => {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
-import { createProgram } from '../../src/cli/commands.js';
-import { createNode } from '../../src/node/create-node.js';
-import { startRules } from '../../src/features/rules/node-rules.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { startRules } from '../../src/features/rules/node-rules.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 const rule = 'name: r\nfrom: /in/{id}\neach: id\nwith: { row: { table: t.csv, key: id } }\nalarm: { silent: 50ms }';
 

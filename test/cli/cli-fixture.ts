@@ -1,11 +1,11 @@
 import { stripVTControlCharacters } from 'node:util';
-import { ClusterError } from '../../src/base/errors.js';
-import { buildCommands, createProgram } from '../../src/cli/commands.js';
-import type { Terminal } from '../../src/host/commands/terminal.js';
-import type { GuestOptions } from '../../src/node/guests/connect-guest.js';
-import type { GuestNode, MemberView } from '../../src/host/commands/guest-node.js';
-import type { BusEvent } from '../../src/cluster/bus/api.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { ClusterError } from '../../src/base/errors.ts';
+import { buildCommands, createProgram } from '../../src/cli/commands.ts';
+import type { Terminal } from '../../src/host/commands/terminal.ts';
+import type { GuestOptions } from '../../src/node/guests/connect-guest.ts';
+import type { GuestNode, MemberView } from '../../src/host/commands/guest-node.ts';
+import type { BusEvent } from '../../src/cluster/bus/api.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 /** A terminal that keeps what was written, without colours. */
 export class KeptTerminal implements Terminal {

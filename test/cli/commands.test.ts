@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { createProgram } from '../../src/cli/commands.js';
-import { ClusterError } from '../../src/base/errors.js';
-import { packageVersion } from '../../src/base/version.js';
-import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { ClusterError } from '../../src/base/errors.ts';
+import { packageVersion } from '../../src/base/version.ts';
+import { KeptTerminal, makeCommandLine } from './cli-fixture.ts';
 
 const commands = ['node', 'sub', 'tap', 'pub', 'request', 'call', 'members', 'services', 'explain', 'top'];
 

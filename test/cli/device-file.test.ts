@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
-import { type DeviceRow, readDeviceFile } from '../../src/features/devices/commands/read-device-file.js';
-import { importDevices } from '../../src/features/devices/commands/import-devices.js';
-import type { CommandRuntime } from '../../src/host/commands/command.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { type DeviceRow, readDeviceFile } from '../../src/features/devices/commands/read-device-file.ts';
+import { importDevices } from '../../src/features/devices/commands/import-devices.ts';
+import type { CommandRuntime } from '../../src/host/commands/command.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 async function read(text: string | Buffer, given?: Parameters<typeof readDeviceFile>[1]): Promise<DeviceRow[]> {
   const rows = [];

@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Ajv, type ValidateFunction } from 'ajv';
-import { createProgram } from '../../src/cli/commands.js';
-import { parseYaml } from '../../src/config/yaml.js';
-import { must } from '../../src/base/assert.js';
-import { readYamlFiles } from '../compatibility/read-yaml.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { parseYaml } from '../../src/config/yaml.ts';
+import { must } from '../../src/base/assert.ts';
+import { readYamlFiles } from '../compatibility/read-yaml.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 async function run(...args: string[]): Promise<{ readonly code: number; readonly text: string }> {
   const terminal = new KeptTerminal();

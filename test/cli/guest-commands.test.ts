@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { textToValue } from '../../src/host/commands/text-to-value.js';
-import { readPairs } from '../../src/host/commands/read-pairs.js';
-import { makeCommandLine, makeEvent } from './cli-fixture.js';
+import { textToValue } from '../../src/host/commands/text-to-value.ts';
+import { readPairs } from '../../src/host/commands/read-pairs.ts';
+import { makeCommandLine, makeEvent } from './cli-fixture.ts';
 
 describe('guest commands', () => {
   it('members: prints a table, or JSON lines', async () => {

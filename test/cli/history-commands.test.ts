@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readField } from '../../src/base/errors.js';
-import { makeCommandLine } from './cli-fixture.js';
+import { readField } from '../../src/base/errors.ts';
+import { makeCommandLine } from './cli-fixture.ts';
 
 describe('the history commands', () => {
   it('use a long timeout for a compaction, unless --timeout is shorter', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeFolder } from '../io/storage/real-folder.js';
-import { makeCommandLine } from './cli-fixture.js';
+import { makeFolder } from '../io/storage/real-folder.ts';
+import { makeCommandLine } from './cli-fixture.ts';
 
 describe('the progress of device import', () => {
   const disk = makeFolder();

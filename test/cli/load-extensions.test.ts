@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { transform } from 'esbuild';
-import { loadExtensions } from '../../src/cli/load-extensions.js';
-import { readNamedBlock } from '../docs/snippets.js';
+import { loadExtensions } from '../../src/cli/load-extensions.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
 
 describe('modules that extend a node of the command line', () => {
   let folder = '';

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createProgram } from '../../src/cli/commands.js';
-import { createNode } from '../../src/node/create-node.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 const head = 'kind: rule\nname: r\nfrom: /device/p/{device}/message/property/report\n';
 const hot = (limit: number): string => `${head}each: device\nalarm: { raise: value.properties.t > ${limit} }`;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { escapeForTerminal } from '../../src/base/log-text.js';
+import { escapeForTerminal } from '../../src/base/log-text.ts';
 
 describe('a line for the terminal', () => {
   it('escapes control characters and bidirectional overrides', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
-import { promptYesOrNo } from '../../src/cli/prompt-yes-or-no.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { promptYesOrNo } from '../../src/cli/prompt-yes-or-no.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('a yes/no prompt with a deadline', () => {
   for (const [keys, expected] of [

@@ -2,10 +2,10 @@ import { deepEqual, match } from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createProgram } from '../../src/cli/commands.js';
-import { resolveNodeConfig } from '../../src/cli/node-config.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { resolveNodeConfig } from '../../src/cli/node-config.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 describe('scalebus protocol and product', () => {
   let folder = '';

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createProgram } from '../../src/cli/commands.js';
-import { createNode } from '../../src/node/create-node.js';
-import { checkRules, startRules } from '../../src/features/rules/node-rules.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { checkRules, startRules } from '../../src/features/rules/node-rules.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { KeptTerminal, makeCommandLine } from './cli-fixture.ts';
 
 const rule =
   'name: warm\nfrom: /küche/温度/{id}\nwhere: >-\n  value.t > 30 &&\n  id != "ß"\neveryMs: 10\nselect:\n  t: value.t\nto: /heiß/{id}\n';

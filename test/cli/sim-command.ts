@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createProgram } from '../../src/cli/commands.js';
-import type { GuestNode } from '../../src/host/commands/guest-node.js';
-import type { SimCluster } from '../../src/testing/sim-cluster.js';
-import { attachGuest } from '../node/sim-guest.js';
-import { settleLoading } from '../settle-loading.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import type { GuestNode } from '../../src/host/commands/guest-node.ts';
+import type { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { attachGuest } from '../node/sim-guest.ts';
+import { settleLoading } from '../settle-loading.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 /** Types a line of a guide for the simulated node `a`, and returns what it prints. It must succeed. `files` has the texts of the files that it names. */
 export async function typeCommand(

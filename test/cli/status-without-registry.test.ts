@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { createProgram } from '../../src/cli/commands.js';
-import { defineService, call } from '../../src/cluster/rpc/contract.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { healthOf } from '../../src/host/node-health.js';
-import { createNode } from '../../src/node/create-node.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { defineService, call } from '../../src/cluster/rpc/contract.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { healthOf } from '../../src/host/node-health.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 describe('scalebus status without a registry', () => {
   it('shows each member with its warnings and notices, and what is still starting @slow', async function status() {

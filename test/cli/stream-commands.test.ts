@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { createProgram } from '../../src/cli/commands.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import { createNode } from '../../src/node/create-node.js';
-import { makeFolder } from '../io/storage/real-folder.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { makeFolder } from '../io/storage/real-folder.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 describe('commands for streams', () => {
   const disk = makeFolder();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { terminalLogger } from '../../src/cli/terminal-logger.js';
-import { timeToText } from '../../src/base/date-text.js';
-import { KeptTerminal } from './cli-fixture.js';
+import { terminalLogger } from '../../src/cli/terminal-logger.ts';
+import { timeToText } from '../../src/base/date-text.ts';
+import { KeptTerminal } from './cli-fixture.ts';
 
 describe('the log of a node on the command line', () => {
   const error = new Error('No such key: temperature');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { after } from '../../src/base/clock.js';
-import { topLines, type TopSample } from '../../src/cli/top-command.js';
-import { Simulator } from '../../src/testing/simulator.js';
-import { makeCommandLine } from './cli-fixture.js';
+import { after } from '../../src/base/clock.ts';
+import { topLines, type TopSample } from '../../src/cli/top-command.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
+import { makeCommandLine } from './cli-fixture.ts';
 
 describe('top', () => {
   it('shows rates since the previous sample, and none in the first one', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError, readField } from '../../src/base/errors.js';
-import { makeCommandLine } from './cli-fixture.js';
+import { ClusterError, readField } from '../../src/base/errors.ts';
+import { makeCommandLine } from './cli-fixture.ts';
 
 /** What a command sends: the input of its last call, or the options of that call. */
 async function sent(line: string, path: string): Promise<unknown> {

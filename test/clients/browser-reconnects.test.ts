@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import type { BrowserClient, WebSocketLike } from '../../src/clients/browser/client-types.js';
-import { connect } from '../../src/clients/browser/connect.js';
-import { readField } from '../../src/base/errors.js';
+import type { BrowserClient, WebSocketLike } from '../../src/clients/browser/client-types.ts';
+import { connect } from '../../src/clients/browser/connect.ts';
+import { readField } from '../../src/base/errors.ts';
 
 /** A console that the test plays. The timers of the client run only when the test says so. */
 async function start(): Promise<{

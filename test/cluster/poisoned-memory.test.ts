@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import type { SubscribeOptions } from '../../src/cluster/bus/api.js';
-import { BodyChunk } from '../../src/cluster/bus/lanes/body-slab.js';
-import type { Links } from '../../src/cluster/link/api.js';
-import { call, channel, defineService } from '../../src/cluster/rpc/contract.js';
-import { InputCopies } from '../../src/cluster/rpc/input-copies.js';
-import { ClusterError } from '../../src/base/errors.js';
-import { pickRandom, type Random } from '../../src/base/random.js';
-import { lentBytesMax } from '../../src/io/codec/api.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { fuzzRuns } from '../fuzz-runs.js';
-import { mediumValues } from './medium-values.js';
+import type { SubscribeOptions } from '../../src/cluster/bus/api.ts';
+import { BodyChunk } from '../../src/cluster/bus/lanes/body-slab.ts';
+import type { Links } from '../../src/cluster/link/api.ts';
+import { call, channel, defineService } from '../../src/cluster/rpc/contract.ts';
+import { InputCopies } from '../../src/cluster/rpc/input-copies.ts';
+import { ClusterError } from '../../src/base/errors.ts';
+import { pickRandom, type Random } from '../../src/base/random.ts';
+import { lentBytesMax } from '../../src/io/codec/api.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
+import { mediumValues } from './medium-values.ts';
 
 const service = defineService('echo', {
   version: '1.0.0',

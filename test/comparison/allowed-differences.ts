@@ -2,9 +2,9 @@
  * What a routine event may change for a user. Each entry is one row of the table in docs/guarantees.md, and a test
  * keeps the two in step. Add a row only if an ordinary user would be content with it. Anything else is a fault.
  */
-import { readField } from '../../src/base/errors.js';
-import { isObject, mapDeep, type Observations, toText } from './observations.js';
-import type { RoutineEvent } from './routine-events.js';
+import { readField } from '../../src/base/errors.ts';
+import { isObject, mapDeep, type Observations, toText } from './observations.ts';
+import type { RoutineEvent } from './routine-events.ts';
 
 /** Removes one allowed difference from the observation under `key`. `undefined` removes the whole observation. */
 export type Mask = (value: unknown, key: string) => unknown;

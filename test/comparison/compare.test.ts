@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { routineDifferences } from './allowed-differences.js';
-import { callDifferences } from './calls/call-differences.js';
-import { callers } from './calls/draw-calls.js';
-import { compareSides, type Comparison, findingToText, shrink } from './compare.js';
-import { calls } from './comparisons.js';
-import { listReadRoutes } from './final-queries.js';
-import { isObject, toText } from './observations.js';
-import { runDay, type Side } from './run-day.js';
-import type { Workload } from './workload.js';
-import { allWorkloads } from './workloads/all-workloads.js';
-import { devices } from './workloads/devices.js';
+import { routineDifferences } from './allowed-differences.ts';
+import { callDifferences } from './calls/call-differences.ts';
+import { callers } from './calls/draw-calls.ts';
+import { compareSides, type Comparison, findingToText, shrink } from './compare.ts';
+import { calls } from './comparisons.ts';
+import { listReadRoutes } from './final-queries.ts';
+import { isObject, toText } from './observations.ts';
+import { runDay, type Side } from './run-day.ts';
+import type { Workload } from './workload.ts';
+import { allWorkloads } from './workloads/all-workloads.ts';
+import { devices } from './workloads/devices.ts';
 
 /** An application that wrongly keeps its count in the memory of its servers. */
 const forgetful: Workload = {

@@ -1,7 +1,7 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { type AllowedDifference, mask } from './allowed-differences.js';
-import { type Difference, findDifferences, type Observations } from './observations.js';
-import type { RoutineEvent } from './routine-events.js';
+import { type AllowedDifference, mask } from './allowed-differences.ts';
+import { type Difference, findDifferences, type Observations } from './observations.ts';
+import type { RoutineEvent } from './routine-events.ts';
 
 /** What every side of a comparison has. `shrink` leaves out its workloads and events. */
 export interface Plan {

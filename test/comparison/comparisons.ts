@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { SeededRandom } from '../../src/base/random.js';
-import { edgeDifferences, handlerDifferences, routineDifferences } from './allowed-differences.js';
-import { callDifferences } from './calls/call-differences.js';
-import { drawCalls } from './calls/draw-calls.js';
-import { type CallsSide, runCalls } from './calls/run-calls.js';
-import type { Comparison } from './compare.js';
-import { drawEvents } from './routine-events.js';
-import { runDay, type Side } from './run-day.js';
-import { allWorkloads } from './workloads/all-workloads.js';
-import { queues } from './workloads/queues.js';
-import { tanks } from './workloads/tanks.js';
+import { SeededRandom } from '../../src/base/random.ts';
+import { edgeDifferences, handlerDifferences, routineDifferences } from './allowed-differences.ts';
+import { callDifferences } from './calls/call-differences.ts';
+import { drawCalls } from './calls/draw-calls.ts';
+import { type CallsSide, runCalls } from './calls/run-calls.ts';
+import type { Comparison } from './compare.ts';
+import { drawEvents } from './routine-events.ts';
+import { runDay, type Side } from './run-day.ts';
+import { allWorkloads } from './workloads/all-workloads.ts';
+import { queues } from './workloads/queues.ts';
+import { tanks } from './workloads/tanks.ts';
 
 /** Consecutive seeds put different events into the same day, so that they can share its calm run. */
 const seedsPerDay = 4;

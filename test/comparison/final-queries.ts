@@ -1,6 +1,6 @@
-import { type Route, toRoutes } from '../../src/console/route.js';
-import { loadOperations } from '../../src/node/all-operations.js';
-import type { Workload } from './workload.js';
+import { type Route, toRoutes } from '../../src/console/route.ts';
+import { loadOperations } from '../../src/node/all-operations.ts';
+import type { Workload } from './workload.ts';
 
 /**
  * Lists a request for every declared operation that only reads, so a new operation is compared without a change here.

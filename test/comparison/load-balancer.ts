@@ -1,14 +1,14 @@
-import { CancelSource } from '../../src/base/cancel.js';
-import type { Clock } from '../../src/base/clock.js';
-import { ClusterError } from '../../src/base/errors.js';
-import { textToBytes } from '../../src/base/text.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { bodyToError, ConsoleRequests } from '../../src/clients/http/console-requests.js';
-import type { ConsoleApp } from '../../src/console/console-app.js';
-import type { ConsoleResponse } from '../../src/console/http-message.js';
-import { openConsole } from '../../src/console/open-console.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import { sentToText } from '../console/sent-text.js';
+import { CancelSource } from '../../src/base/cancel.ts';
+import type { Clock } from '../../src/base/clock.ts';
+import { ClusterError } from '../../src/base/errors.ts';
+import { textToBytes } from '../../src/base/text.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { bodyToError, ConsoleRequests } from '../../src/clients/http/console-requests.ts';
+import type { ConsoleApp } from '../../src/console/console-app.ts';
+import type { ConsoleResponse } from '../../src/console/http-message.ts';
+import { openConsole } from '../../src/console/open-console.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import { sentToText } from '../console/sent-text.ts';
 
 /**
  * An HTTP load balancer in front of the consoles of simulated nodes. It sends requests to the ready nodes in turn, and

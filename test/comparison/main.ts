@@ -1,7 +1,7 @@
 /** The command `npm run compare`, which searches for days on which two ways that should be equal are not. */
 import { parseArgs } from 'node:util';
-import { compareSides, findingToText, shrink } from './compare.js';
-import { comparisons } from './comparisons.js';
+import { compareSides, findingToText, shrink } from './compare.ts';
+import { comparisons } from './comparisons.ts';
 
 const usage = `npm run compare -- [comparison...] [--from N] [--seeds N] [--shrink]
 

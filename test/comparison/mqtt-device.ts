@@ -1,6 +1,6 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet';
-import { type SimClientOptions, SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import type { Site } from './site.js';
+import { type SimClientOptions, SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { Site } from './site.ts';
 
 export interface DeviceOptions extends SimClientOptions {
   /** Delay after a broker has closed the connection. Tasmota waits 10 s, and most libraries 1 s. */

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../src/base/errors.js';
+import { ClusterError } from '../../src/base/errors.ts';
 
 /** Resolves with the result of a request, or with the code and message of its error. */
 export async function outcomeOf(request: Promise<unknown>): Promise<unknown> {

@@ -1,6 +1,6 @@
-import { pickRandom, type Random, shuffle } from '../../src/base/random.js';
-import { addressOf, type Site } from './site.js';
-import { dayMs } from './workload.js';
+import { pickRandom, type Random, shuffle } from '../../src/base/random.ts';
+import { addressOf, type Site } from './site.ts';
+import { dayMs } from './workload.ts';
 
 /** Something that happens in every installation, and that its users should not notice. */
 export interface RoutineEvent {

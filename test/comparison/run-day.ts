@@ -1,12 +1,12 @@
 import { inspect } from 'node:util';
-import { SeededRandom } from '../../src/base/random.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { listQueries } from './final-queries.js';
-import type { Observations } from './observations.js';
-import { outcomeOf } from './outcome-of.js';
-import { type RoutineEvent, runEvent } from './routine-events.js';
-import { type RunStore, Site } from './site.js';
-import type { Workload } from './workload.js';
+import { SeededRandom } from '../../src/base/random.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { listQueries } from './final-queries.ts';
+import type { Observations } from './observations.ts';
+import { outcomeOf } from './outcome-of.ts';
+import { type RoutineEvent, runEvent } from './routine-events.ts';
+import { type RunStore, Site } from './site.ts';
+import type { Workload } from './workload.ts';
 
 /** One of two ways that should give the same result. */
 export interface Side {

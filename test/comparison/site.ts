@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../src/base/time/waiting.js';
-import { createMqttBroker } from '../../src/features/broker/mqtt-broker.js';
-import { loadProtocols } from '../../src/features/devices/commands/load-protocols.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { LoadBalancer } from './load-balancer.js';
-import type { MqttDevice } from './mqtt-device.js';
-import { WebServer } from './web-server.js';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { createMqttBroker } from '../../src/features/broker/mqtt-broker.ts';
+import { loadProtocols } from '../../src/features/devices/commands/load-protocols.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { LoadBalancer } from './load-balancer.ts';
+import type { MqttDevice } from './mqtt-device.ts';
+import { WebServer } from './web-server.ts';
 
 const firstServers = ['a', 'b', 'c'];
 const spareServers = ['d', 'e', 'f'];

@@ -1,8 +1,8 @@
 import { mock } from 'node:test';
-import { sleep } from '../../src/base/time/waiting.js';
-import { HttpClient, type HttpRequest } from '../../src/io/http-client/http-client.js';
-import type { SimCluster } from '../../src/testing/sim-cluster.js';
-import { sentToText } from '../console/sent-text.js';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { HttpClient, type HttpRequest } from '../../src/io/http-client/http-client.ts';
+import type { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { sentToText } from '../console/sent-text.ts';
 
 /** Time for a request to reach the server, and for its response to return. Nodes often stop in between. */
 const oneWayMs = 100;

@@ -1,6 +1,6 @@
-import type { Random } from '../../src/base/random.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import type { Site } from './site.js';
+import type { Random } from '../../src/base/random.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import type { Site } from './site.ts';
 
 /** What a workload gets for one run. */
 export interface WorkloadContext {

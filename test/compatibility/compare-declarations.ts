@@ -7,7 +7,7 @@
  * error code. So this file walks through objects and functions itself, which also names the member at fault.
  */
 import ts from 'typescript';
-import { createProgram, isFromLibrary, isObject, isPublic, isReference } from './read-types.js';
+import { createProgram, isFromLibrary, isObject, isPublic, isReference } from './read-types.ts';
 
 /** Whether a program gets a value from the package, or supplies it. */
 type Direction = 'gets' | 'supplies';

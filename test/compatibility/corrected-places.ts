@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { damage, type YamlFile } from './read-yaml.js';
-import type { Facts } from './record-file.js';
+import { damage, type YamlFile } from './read-yaml.ts';
+import type { Facts } from './record-file.ts';
 
 const isPlace = (word: string): boolean => word.startsWith('at ');
 

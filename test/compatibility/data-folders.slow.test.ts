@@ -7,8 +7,8 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
-import type { ClusterNode } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
+import type { ClusterNode } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
 import {
   earlyRelease,
   recordedReleases,
@@ -17,14 +17,14 @@ import {
   releasesWithUndo,
   selectBuilds,
   todayFolder,
-} from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { checkFleet, writeFleet } from './fleet-data.js';
-import { checkJobStream, writeJobStream } from './job-stream-data.js';
-import { definitions, drawVoterPort, Plant, readValues } from './plant.js';
-import { loadPackage, loadSources, type Product } from './product.js';
-import { ServiceData } from './service-data.js';
-import { checkRollback, discardingResourceCount, writeDiscardedData } from './undo-data.js';
+} from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { checkFleet, writeFleet } from './fleet-data.ts';
+import { checkJobStream, writeJobStream } from './job-stream-data.ts';
+import { definitions, drawVoterPort, Plant, readValues } from './plant.ts';
+import { loadPackage, loadSources, type Product } from './product.ts';
+import { ServiceData } from './service-data.ts';
+import { checkRollback, discardingResourceCount, writeDiscardedData } from './undo-data.ts';
 
 /** The key of an account. It looks like a placeholder, but 23bcc59 took it as it is. Later releases need `$${` for that. */
 const literalKey = '${ADMIN_PASSWORD}';

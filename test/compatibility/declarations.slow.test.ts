@@ -4,11 +4,11 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import ts from 'typescript';
-import { findBreaks } from './compare-declarations.js';
-import { type Release, releases, selectBuilds, todayFolder } from './history.js';
-import { declareRelease, emitDeclarations, needRelease, releaseCache } from './old-release.js';
-import { createProgram, entries } from './read-types.js';
-import { assertNoLoss } from './record-file.js';
+import { findBreaks } from './compare-declarations.ts';
+import { type Release, releases, selectBuilds, todayFolder } from './history.ts';
+import { declareRelease, emitDeclarations, needRelease, releaseCache } from './old-release.ts';
+import { createProgram, entries } from './read-types.ts';
+import { assertNoLoss } from './record-file.ts';
 
 /** Types that only the package makes. */
 const handles = ['ClusterNode', 'HostNode', 'HostParts', 'NodeParts'];

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readField } from '../../src/base/errors.js';
-import { hubRequestsContract } from '../../src/features/edge/edge-contract.js';
-import type { ClusterNode, NodeOptions } from '../../src/index.js';
-import { placementOf } from '../../src/state/placement/feature.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { earlyRelease, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import { readField } from '../../src/base/errors.ts';
+import { hubRequestsContract } from '../../src/features/edge/edge-contract.ts';
+import type { ClusterNode, NodeOptions } from '../../src/index.ts';
+import { placementOf } from '../../src/state/placement/feature.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { earlyRelease, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 const names = Array.from({ length: 24 }, (_, at) => `p/d${at}`);
 

@@ -1,12 +1,12 @@
 /** Issued and rotated secrets of devices beside a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../src/base/text.js';
-import type { ClusterNode } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { earlyRelease, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, quiet } from './product.js';
+import { textToBytes } from '../../src/base/text.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { earlyRelease, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, quiet } from './product.ts';
 
 async function logIn({ devices }: ClusterNode, user: string, password: string): Promise<string> {
   const attempt = {

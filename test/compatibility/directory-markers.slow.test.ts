@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readBackup } from '../../src/features/operations/commands/read-backup.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { hasMark } from '../../src/host/join-marks.js';
-import type { ClusterNode, NodeOptions } from '../../src/index.js';
-import { drawLabel } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { releasesWithUndo, selectBuilds, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import { readBackup } from '../../src/features/operations/commands/read-backup.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { hasMark } from '../../src/host/join-marks.ts';
+import type { ClusterNode, NodeOptions } from '../../src/index.ts';
+import { drawLabel } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { releasesWithUndo, selectBuilds, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 for (const release of selectBuilds(releasesWithUndo)) {
   describe(`the backups and directory markers of ${release}`, function markers() {

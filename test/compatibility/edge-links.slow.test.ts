@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { silentLogger } from '../../src/base/logger.js';
-import { listEdgesWire } from '../../src/features/edge/api/edge-info.js';
-import { callWire } from '../../src/host/operations/call-nodes.js';
-import * as today from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { CutProxy } from '../servers/cut-proxy.js';
-import { buildRelease, needRelease } from './old-release.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { listEdgesWire } from '../../src/features/edge/api/edge-info.ts';
+import { callWire } from '../../src/host/operations/call-nodes.ts';
+import * as today from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { CutProxy } from '../servers/cut-proxy.ts';
+import { buildRelease, needRelease } from './old-release.ts';
 
 const key = 'the secret of hall 1';
 const hall = {

@@ -1,10 +1,10 @@
 /** The programs in the documents of each release run on the package of today. */
 import assert from 'node:assert/strict';
-import { type Example, findExamples, runExample } from '../docs/run-snippets.js';
-import { rootFolder } from '../integration/process-fixture.js';
-import { installedFolder, installTimeoutMs } from '../package/user-folder.js';
-import { releases, selectBuilds } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
+import { type Example, findExamples, runExample } from '../docs/run-snippets.ts';
+import { rootFolder } from '../integration/process-fixture.ts';
+import { installedFolder, installTimeoutMs } from '../package/user-folder.ts';
+import { releases, selectBuilds } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
 
 describe('the current package', function programs() {
   this.timeout(installTimeoutMs);

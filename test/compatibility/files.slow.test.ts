@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterNode, NodeOptions } from '../../src/index.js';
-import { askPart, hashAll, hashOf, makeBytes, mebibyte } from '../features/files/file-fixture.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { earlyRelease, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import type { ClusterNode, NodeOptions } from '../../src/index.ts';
+import { askPart, hashAll, hashOf, makeBytes, mebibyte } from '../features/files/file-fixture.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { earlyRelease, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 describe(`files in a cluster with a node of ${earlyRelease}`, function mixedFiles() {
   this.timeout(180_000);

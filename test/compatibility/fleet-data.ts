@@ -1,10 +1,10 @@
 /** The stored data that 23bcc59 did not have: desired state, history, files, rollouts and encrypted secrets. */
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../src/base/text.js';
-import type { ClusterNode } from '../../src/index.js';
-import { hashAll, hashOf, makeBytes } from '../features/files/file-fixture.js';
-import { eventually } from '../integration/process-fixture.js';
-import type { Plant } from './plant.js';
+import { textToBytes } from '../../src/base/text.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { hashAll, hashOf, makeBytes } from '../features/files/file-fixture.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import type { Plant } from './plant.ts';
 
 const dayMs = 86_400_000;
 /** More than one record of a file. */

@@ -1,13 +1,13 @@
 /** The figures of the fleet in a cluster whose devices are connected to a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
-import { serveConsole } from '../../src/console/console-service.js';
-import { createNode } from '../../src/index.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { earlyRelease } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, quiet } from './product.js';
+import { serveConsole } from '../../src/console/console-service.ts';
+import { createNode } from '../../src/index.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { earlyRelease } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, quiet } from './product.ts';
 
 describe(`the fleet statistics in a cluster with a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);

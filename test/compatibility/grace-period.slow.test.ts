@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterNode, StreamInfo } from '../../src/index.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { releasesWithUndo, selectBuilds, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { readValues } from './plant.js';
-import { loadPackage, loadSources, quiet } from './product.js';
+import type { ClusterNode, StreamInfo } from '../../src/index.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { releasesWithUndo, selectBuilds, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { readValues } from './plant.ts';
+import { loadPackage, loadSources, quiet } from './product.ts';
 
 const readInfo = async ({ streams }: ClusterNode): Promise<StreamInfo> => (await streams.open('journal')).info();
 

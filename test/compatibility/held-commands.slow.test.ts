@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { outdatedHeader, receivedHeader } from '../../src/cluster/access/system-names.js';
-import type { ClusterNode } from '../../src/index.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { previousRelease, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import { outdatedHeader, receivedHeader } from '../../src/cluster/access/system-names.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { previousRelease, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 const rule = `
 name: leak

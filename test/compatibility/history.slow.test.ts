@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
-import type { ClusterNode, NodeOptions } from '../../src/index.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { earlyRelease, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import type { ClusterNode, NodeOptions } from '../../src/index.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { earlyRelease, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 const dayMs = 86_400_000;
 const streams = ['inbox', 'commits', 'young', 'days', 'hours'].map((part) => `history.default.${part}`);

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterNode, JobStatus } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { drawVoterPort } from './plant.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import type { ClusterNode, JobStatus } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { drawVoterPort } from './plant.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 for (const store of ['a stream', 'the registry']) {
   describe(`5702b6459 and its runs in ${store} in a rolling upgrade`, function upgrade() {

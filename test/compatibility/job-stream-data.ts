@@ -1,7 +1,7 @@
 /** The runs of a job in its stream, and the schedule that has moved there. Both formats came with 0.3.0. */
 import assert from 'node:assert/strict';
-import type { ClusterNode, JobRun } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
+import type { ClusterNode, JobRun } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
 
 const job = 'invoice';
 /** The schedule is stored, but its next time is far enough away not to come during a test. */

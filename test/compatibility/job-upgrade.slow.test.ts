@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterNode, JobRun, NodeOptions } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { drawVoterPort } from './plant.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import type { ClusterNode, JobRun, NodeOptions } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { drawVoterPort } from './plant.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 describe('66c365bb and its jobs in a rolling upgrade', function upgrade() {
   this.timeout(300_000);

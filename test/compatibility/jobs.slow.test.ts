@@ -1,12 +1,12 @@
 /** A worker of the release 98126cf8 meets delayed and cancelled runs. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import type { ClusterNode } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, quiet } from './product.js';
+import type { ClusterNode } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, quiet } from './product.ts';
 
 describe('98126cf8 with jobs of the current version', function mixedJobs() {
   this.timeout(180_000);

@@ -2,13 +2,13 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { recordedReleases, type Release, unpackRelease } from './history.js';
-import { loadSources, type Product } from './product.js';
-import { listCommands } from './read-commands.js';
-import { listRoutes, listServices } from './read-node.js';
-import { PublicTypes } from './read-types.js';
-import { listYamlResults, type Reader, readYamlFiles, type YamlFile } from './read-yaml.js';
-import { type Facts, recordHeading, recordPath, writeFacts } from './record-file.js';
+import { recordedReleases, type Release, unpackRelease } from './history.ts';
+import { loadSources, type Product } from './product.ts';
+import { listCommands } from './read-commands.ts';
+import { listRoutes, listServices } from './read-node.ts';
+import { PublicTypes } from './read-types.ts';
+import { listYamlResults, type Reader, readYamlFiles, type YamlFile } from './read-yaml.ts';
+import { type Facts, recordHeading, recordPath, writeFacts } from './record-file.ts';
 
 /** The fence of a block says if it shows only a part of a file, or a file of another program. */
 const wholeYamlBlocks = /(?<=^```yaml(?! part| foreign).*\n)[^]*?(?=^```)/gm;

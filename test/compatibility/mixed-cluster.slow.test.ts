@@ -4,14 +4,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
-import { readField } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { earlyRelease, recordedReleases, selectBuilds, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { Plant, readValues } from './plant.js';
-import { loadPackage, loadSources, type Product } from './product.js';
-import { assertNoLoss } from './record-file.js';
+import { readField } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { earlyRelease, recordedReleases, selectBuilds, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { Plant, readValues } from './plant.ts';
+import { loadPackage, loadSources, type Product } from './product.ts';
+import { assertNoLoss } from './record-file.ts';
 
 const handled = { level: 'handled' } as const;
 

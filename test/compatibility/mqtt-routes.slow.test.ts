@@ -1,11 +1,11 @@
 /** Brokers of earlier releases know neither the hashes in a route nor the search for retained messages. */
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
-import * as today from '../../src/index.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, quiet } from './product.js';
+import * as today from '../../src/index.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, quiet } from './product.ts';
 
 const release = '5702b6459';
 

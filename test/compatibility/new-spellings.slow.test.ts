@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterNode } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { earlyRelease, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import type { CommandResult } from './run-command.js';
-import { loadPackage, loadSources, quiet } from './product.js';
+import type { ClusterNode } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { earlyRelease, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import type { CommandResult } from './run-command.ts';
+import { loadPackage, loadSources, quiet } from './product.ts';
 
 describe(`${earlyRelease} with documents of the current version`, function newSpellings() {
   this.timeout(180_000);

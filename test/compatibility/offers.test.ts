@@ -1,10 +1,10 @@
 /** Today offers all that the releases offered. It may offer more. */
 import assert from 'node:assert/strict';
-import { recordedReleases, todayFolder } from './history.js';
-import { loadSources } from './product.js';
-import { listCommands } from './read-commands.js';
-import { listRoutes, listServices } from './read-node.js';
-import { assertNoLoss, type Facts, findLosses, readFacts } from './record-file.js';
+import { recordedReleases, todayFolder } from './history.ts';
+import { loadSources } from './product.ts';
+import { listCommands } from './read-commands.ts';
+import { listRoutes, listServices } from './read-node.ts';
+import { assertNoLoss, type Facts, findLosses, readFacts } from './record-file.ts';
 
 describe('the current version keeps the API of earlier releases', function offers() {
   this.timeout(180_000);

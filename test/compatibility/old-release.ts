@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findObstacle, type Release, selectBuilds, todayFolder, unpackRelease } from './history.js';
-import { skipBecause } from '../servers/needs.js';
+import { findObstacle, type Release, selectBuilds, todayFolder, unpackRelease } from './history.ts';
+import { skipBecause } from '../servers/needs.ts';
 
 /** Where the builds of releases are kept. */
 export const releaseCache: string = join(todayFolder, 'node_modules/.cache/scalebus');

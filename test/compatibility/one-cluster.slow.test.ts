@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { findAllBlocks } from '../docs/snippets.js';
-import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { installedFolder, installTimeoutMs, UserFolder } from '../package/user-folder.js';
-import { copyRelease, needRelease } from './old-release.js';
+import { findAllBlocks } from '../docs/snippets.ts';
+import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
+import { installedFolder, installTimeoutMs, UserFolder } from '../package/user-folder.ts';
+import { copyRelease, needRelease } from './old-release.ts';
 
 const member = join(import.meta.dirname, 'member.js');
 

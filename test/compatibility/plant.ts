@@ -2,11 +2,11 @@
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { unknown } from 'valibot';
-import { readField } from '../../src/base/errors.js';
-import type { BridgeEnd, ClusterNode, NodeOptions, StreamDefinition } from '../../src/index.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { type Product, quiet } from './product.js';
+import { readField } from '../../src/base/errors.ts';
+import type { BridgeEnd, ClusterNode, NodeOptions, StreamDefinition } from '../../src/index.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { type Product, quiet } from './product.ts';
 
 /** The streams that a program of the plant defines at each start. */
 export const definitions = {

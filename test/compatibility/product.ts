@@ -1,8 +1,8 @@
 /** The entries of the package in one version. The tests of this folder use nothing else of it. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type * as Scalebus from '../../src/index.js';
-import { type CommandResult, runCommand } from './run-command.js';
+import type * as Scalebus from '../../src/index.ts';
+import { type CommandResult, runCommand } from './run-command.ts';
 
 /** What a program imports from `scalebus`, and the command line. An old release has only the older names of it. */
 export type Product = typeof Scalebus & { readonly run: (...args: readonly string[]) => Promise<CommandResult> };

@@ -1,5 +1,5 @@
 import ts from 'typescript';
-import { isFromLibrary, isPublic, isReference, type PublicTypes } from './read-types.js';
+import { isFromLibrary, isPublic, isReference, type PublicTypes } from './read-types.ts';
 
 type Visit = readonly [name: string, type: ts.Type];
 

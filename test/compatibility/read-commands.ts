@@ -1,8 +1,8 @@
 /** Runs `scalebus … --help` in this process, and reads the command whose help is printed. So hidden flags and aliases count too. */
 import { mock } from 'node:test';
 import { type Argument, Command, type Option } from 'commander';
-import type { Product } from './product.js';
-import type { Facts } from './record-file.js';
+import type { Product } from './product.ts';
+import type { Facts } from './record-file.ts';
 
 /** Describes all commands. */
 export async function listCommands(product: Product): Promise<Facts> {

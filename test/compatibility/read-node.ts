@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type * as Scalebus from '../../src/index.js';
-import { type Product, quiet } from './product.js';
-import type { Facts } from './record-file.js';
+import type * as Scalebus from '../../src/index.ts';
+import { type Product, quiet } from './product.ts';
+import type { Facts } from './record-file.ts';
 
 interface Schema {
   readonly $ref?: string;

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import ts from 'typescript';
-import type { Facts } from './record-file.js';
+import type { Facts } from './record-file.ts';
 
 /** The source file of each entry of the package. */
 export const entries: Readonly<Record<string, string>> = {

@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isMap, isScalar, isSeq, parseAllDocuments, type ParsedNode } from 'yaml';
-import type { ClusterNode } from '../../src/index.js';
-import { earlyRelease, type Release } from './history.js';
-import { type Product, quiet } from './product.js';
-import { type Facts, recordPath } from './record-file.js';
+import type { ClusterNode } from '../../src/index.ts';
+import { earlyRelease, type Release } from './history.ts';
+import { type Product, quiet } from './product.ts';
+import { type Facts, recordPath } from './record-file.ts';
 
 /** What a file is for. */
 export type Reader = 'config' | 'registry' | 'resource' | 'rule' | 'product' | 'profile';

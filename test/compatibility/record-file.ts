@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Release } from './history.js';
+import type { Release } from './history.ts';
 
 /** The words about each subject. */
 export type Facts = Map<string, readonly string[]>;

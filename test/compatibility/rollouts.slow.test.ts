@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
-import type { ClusterNode } from '../../src/index.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { earlyRelease, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, quiet } from './product.js';
+import type { ClusterNode } from '../../src/index.ts';
+import { drawLabel, eventually } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { earlyRelease, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, quiet } from './product.ts';
 
 describe(`a rollout in a cluster with a node of ${earlyRelease}`, function mixedRollout() {
   this.timeout(180_000);

@@ -1,11 +1,11 @@
 /** The stored data that came with 0.2.0: partitions, short history blocks, delayed runs, kept answers, queued messages, audit log and usage. */
 import assert from 'node:assert/strict';
-import { readField } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/index.js';
-import { type KeepingServer, type KeptRequest, startWebServer } from '../features/rules/steps/outside-servers.js';
-import { eventually } from '../integration/process-fixture.js';
-import type { Plant } from './plant.js';
-import type { Product } from './product.js';
+import { readField } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { type KeepingServer, type KeptRequest, startWebServer } from '../features/rules/steps/outside-servers.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import type { Plant } from './plant.ts';
+import type { Product } from './product.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 const keys = ['1', '2', '3', '4', '5', '6', '7', '8'];

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { recordedReleases, todayFolder } from './history.js';
-import { listReachableMembers } from './reachable-members.js';
-import { PublicTypes } from './read-types.js';
-import { assertNoLoss, findLosses, readFacts } from './record-file.js';
+import { recordedReleases, todayFolder } from './history.ts';
+import { listReachableMembers } from './reachable-members.ts';
+import { PublicTypes } from './read-types.ts';
+import { assertNoLoss, findLosses, readFacts } from './record-file.ts';
 
 describe('the current version keeps the exports of earlier releases @slow', function exported() {
   this.timeout(180_000);

@@ -1,10 +1,10 @@
 /** Data that a commit has discarded, and that stays on disk for a rollback. This grace period came with 0.3.0. */
 import assert from 'node:assert/strict';
 import { filter, firstValueFrom } from 'rxjs';
-import { readField } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { readValues } from './plant.js';
+import { readField } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { readValues } from './plant.ts';
 
 /** The number of resources that `writeDiscardedData` leaves. */
 export const discardingResourceCount = 2;

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { readField } from '../../src/base/errors.js';
-import { type ClusterNode, packageVersion } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { releases, releasesWithPartitions, selectBuilds, todayFolder } from './history.js';
-import { buildRelease, needRelease } from './old-release.js';
-import { loadPackage, loadSources, type Product, quiet } from './product.js';
+import { readField } from '../../src/base/errors.ts';
+import { type ClusterNode, packageVersion } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { releases, releasesWithPartitions, selectBuilds, todayFolder } from './history.ts';
+import { buildRelease, needRelease } from './old-release.ts';
+import { loadPackage, loadSources, type Product, quiet } from './product.ts';
 
 for (const release of selectBuilds(releases)) {
   describe(`the versions in a mixed cluster with ${release}`, function versions() {

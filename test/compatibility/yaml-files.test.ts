@@ -1,10 +1,10 @@
 /** Files that were written for a release are still accepted, and mistakes in them are still shown at the same place. */
 import assert from 'node:assert/strict';
-import { earlyRelease, recordedReleases, todayFolder } from './history.js';
-import { loadSources } from './product.js';
-import { listYamlResults, readYamlFiles } from './read-yaml.js';
-import { assertNoLoss, findLosses, readFacts } from './record-file.js';
-import { correctPlaces } from './corrected-places.js';
+import { earlyRelease, recordedReleases, todayFolder } from './history.ts';
+import { loadSources } from './product.ts';
+import { listYamlResults, readYamlFiles } from './read-yaml.ts';
+import { assertNoLoss, findLosses, readFacts } from './record-file.ts';
+import { correctPlaces } from './corrected-places.ts';
 
 for (const release of recordedReleases) {
   describe(`the current version reads the YAML files of ${release}`, function yamlFiles() {

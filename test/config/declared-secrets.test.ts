@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { inspect } from 'node:util';
-import { configFields } from '../../src/cli/config-fields.js';
-import { loadDocumentKinds } from '../../src/cli/file-schemas.js';
-import type { Field, FieldPath } from '../../src/config/field.js';
-import { read } from '../../src/config/read.js';
-import { consoleFields } from '../../src/console/console-options.js';
-import { finishNow } from '../../src/base/time/slices.js';
-import { nodeFields } from '../../src/node/options/node-fields.js';
-import { hideSecrets } from '../../src/state/resources/api/hide-secrets.js';
-import { listSecrets } from './declared-secrets.js';
+import { configFields } from '../../src/cli/config-fields.ts';
+import { loadDocumentKinds } from '../../src/cli/file-schemas.ts';
+import type { Field, FieldPath } from '../../src/config/field.ts';
+import { read } from '../../src/config/read.ts';
+import { consoleFields } from '../../src/console/console-options.ts';
+import { finishNow } from '../../src/base/time/slices.ts';
+import { nodeFields } from '../../src/node/options/node-fields.ts';
+import { hideSecrets } from '../../src/state/resources/api/hide-secrets.ts';
+import { listSecrets } from './declared-secrets.ts';
 
 /** Each is too short or malformed for some fields, and errors like to quote what they refuse. A single word would be the name of a host. */
 const values = ['S3CRET!', 'other://ann:S3CRET@db.test/S3CRET?key=S3CRET'];

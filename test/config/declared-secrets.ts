@@ -1,4 +1,4 @@
-import { type Field, type FieldPath, formOf } from '../../src/config/field.js';
+import { type Field, type FieldPath, formOf } from '../../src/config/field.ts';
 
 /** The paths of all fields below a declaration that are secrets. A list has the step 0, and a map the step `*`. */
 export function listSecrets(field: Field, path: FieldPath = [], open: readonly unknown[] = []): readonly FieldPath[] {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { findGivenMs } from '../../src/config/given-time.js';
-import type { Duration } from '../../src/config/units.js';
+import { findGivenMs } from '../../src/config/given-time.ts';
+import type { Duration } from '../../src/config/units.ts';
 
 describe('a duration option of a single call', () => {
   it('has a unit, or uses the name with the Ms suffix', () => {

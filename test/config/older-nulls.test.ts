@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { busFields } from '../../src/cluster/bus/options.js';
-import { read } from '../../src/config/read.js';
-import { framingField } from '../../src/features/devices/network/framing/framing-field.js';
-import { checkDefinition, checkSameDefinition } from '../../src/state/streams/definition.js';
+import { busFields } from '../../src/cluster/bus/options.ts';
+import { read } from '../../src/config/read.ts';
+import { framingField } from '../../src/features/devices/network/framing/framing-field.ts';
+import { checkDefinition, checkSameDefinition } from '../../src/state/streams/definition.ts';
 
 describe('null in the options of a program', () => {
   it('counts as absent where earlier versions accepted it', () => {

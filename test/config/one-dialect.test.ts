@@ -1,8 +1,8 @@
 /** A new field must speak the dialect of docs/reference/dialect.md. These tests read the declarations of all files and resources. */
 import assert from 'node:assert/strict';
-import { loadDocumentKinds, plainFiles } from '../../src/cli/file-schemas.js';
-import { type Field, formOf } from '../../src/config/field.js';
-import { count, fields, list, text } from '../../src/config/kinds.js';
+import { loadDocumentKinds, plainFiles } from '../../src/cli/file-schemas.ts';
+import { type Field, formOf } from '../../src/config/field.ts';
+import { count, fields, list, text } from '../../src/config/kinds.ts';
 
 type Form = ReturnType<typeof formOf>;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Ajv } from 'ajv';
-import type { Field, Given, ReadOptions, Resolved } from '../../src/config/field.js';
-import { fieldToSchema } from '../../src/config/json-schema.js';
+import type { Field, Given, ReadOptions, Resolved } from '../../src/config/field.ts';
+import { fieldToSchema } from '../../src/config/json-schema.ts';
 import {
   boolean,
   callback,
@@ -20,12 +20,12 @@ import {
   size,
   text,
   union,
-} from '../../src/config/kinds.js';
-import { read } from '../../src/config/read.js';
-import { retry } from '../../src/config/retry-field.js';
-import { resolveSecret } from '../../src/config/secret-text.js';
-import { parseYaml } from '../../src/config/yaml.js';
-import { ClusterError, withoutCode } from '../../src/base/errors.js';
+} from '../../src/config/kinds.ts';
+import { read } from '../../src/config/read.ts';
+import { retry } from '../../src/config/retry-field.ts';
+import { resolveSecret } from '../../src/config/secret-text.ts';
+import { parseYaml } from '../../src/config/yaml.ts';
+import { ClusterError, withoutCode } from '../../src/base/errors.ts';
 
 const sample = fields({
   slots: count({ defaultValue: 256, max: 16_384 }),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { textToBytes } from '../../src/base/text.js';
-import { decodeTextFile } from '../../src/config/text-file.js';
+import { textToBytes } from '../../src/base/text.ts';
+import { decodeTextFile } from '../../src/config/text-file.ts';
 
 const text = 'name: störung\nto: /störung/{device}\n';
 

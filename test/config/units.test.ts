@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { durationToText, findDurationMs, findSizeBytes, sizeToText } from '../../src/config/units.js';
+import { durationToText, findDurationMs, findSizeBytes, sizeToText } from '../../src/config/units.ts';
 
 const amounts = fc.oneof(
   fc.maxSafeNat(),

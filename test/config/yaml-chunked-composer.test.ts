@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { isNode, stringify, visit } from 'yaml';
-import { findYamlLimits } from '../../src/config/yaml-limits.js';
-import { parseYaml, parseYamlInSlices, withYaml, type YamlDocument } from '../../src/config/yaml.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { findYamlLimits } from '../../src/config/yaml-limits.ts';
+import { parseYaml, parseYamlInSlices, withYaml, type YamlDocument } from '../../src/config/yaml.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 600) / 100 };
 const many = (length: number, make: (at: number) => string): string =>

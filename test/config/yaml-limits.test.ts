@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { stringify } from 'yaml';
-import { findYamlLimits } from '../../src/config/yaml-limits.js';
-import { parseYaml, type YamlOptions } from '../../src/config/yaml.js';
-import { fuzzRuns } from '../fuzz-runs.js';
+import { findYamlLimits } from '../../src/config/yaml-limits.ts';
+import { parseYaml, type YamlOptions } from '../../src/config/yaml.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
 
 const limits = { tokensMax: 1000, lengthMax: 10_000, marksMax: 50 };
 const read = (text: string): unknown[] => [...parseYaml(text, { file: 'f', limits })];

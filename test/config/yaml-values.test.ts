@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import * as fc from 'fast-check';
 import { type CST, Parser, stringify } from 'yaml';
-import { must } from '../../src/base/assert.js';
-import { readField } from '../../src/base/errors.js';
-import { parseWithin } from '../../src/config/yaml-limits.js';
-import { parseYaml, type YamlDocument } from '../../src/config/yaml.js';
-import { fuzzRuns } from '../fuzz-runs.js';
+import { must } from '../../src/base/assert.ts';
+import { readField } from '../../src/base/errors.ts';
+import { parseWithin } from '../../src/config/yaml-limits.ts';
+import { parseYaml, type YamlDocument } from '../../src/config/yaml.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
 
 const open = (text: string): YamlDocument => must([...parseYaml(text, { merge: true })][0], 'a document');
 

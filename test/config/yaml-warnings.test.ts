@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findYamlWarnings } from '../../src/config/yaml-warnings.js';
-import { loadDeviceProtocol } from '../../src/features/devices/products/load-protocol.js';
-import { readProductFiles } from '../../src/features/devices/products/product-files.js';
+import { findYamlWarnings } from '../../src/config/yaml-warnings.ts';
+import { loadDeviceProtocol } from '../../src/features/devices/products/load-protocol.ts';
+import { readProductFiles } from '../../src/features/devices/products/product-files.ts';
 
 const doubtsOf = (text: string): readonly string[] => findYamlWarnings({ file: 'a.yaml', text });
 

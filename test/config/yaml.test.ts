@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { stringify } from 'yaml';
-import { parseYaml, type YamlDocument } from '../../src/config/yaml.js';
+import { parseYaml, type YamlDocument } from '../../src/config/yaml.ts';
 
 function parseOne(text: string): YamlDocument {
   const [document] = parseYaml(text);

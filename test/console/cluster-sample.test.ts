@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { ClusterSample, type ClusterSampleData } from '../../src/console/cluster-sample.js';
-import { serveConsole } from '../../src/console/console-service.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { ClusterSample, type ClusterSampleData } from '../../src/console/cluster-sample.ts';
+import { serveConsole } from '../../src/console/console-service.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('the overview of the console', () => {
   let cluster: SimCluster;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import type { ConsoleResponse, ConsoleRequest, PendingBody } from '../../src/console/http-message.js';
-import { LiveAccess } from '../../src/cluster/access/live-access.js';
-import { resolveAccess } from '../../src/cluster/access/options.js';
-import { CancelSource } from '../../src/base/cancel.js';
-import { textToBytes } from '../../src/base/text.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import type { ConsoleSettings } from '../../src/console/console-options.js';
-import { openConsole } from '../../src/console/open-console.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { sentToText } from './sent-text.js';
+import type { ConsoleResponse, ConsoleRequest, PendingBody } from '../../src/console/http-message.ts';
+import { LiveAccess } from '../../src/cluster/access/live-access.ts';
+import { resolveAccess } from '../../src/cluster/access/options.ts';
+import { CancelSource } from '../../src/base/cancel.ts';
+import { textToBytes } from '../../src/base/text.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import type { ConsoleSettings } from '../../src/console/console-options.ts';
+import { openConsole } from '../../src/console/open-console.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { sentToText } from './sent-text.ts';
 
 describe('the console on a simulated clock', function simulated() {
   this.timeout(60_000);

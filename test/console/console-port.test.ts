@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import { type ClusterNode, type ConsoleOptions, createConsole, createNode } from '../../src/index.js';
+import { type ClusterNode, type ConsoleOptions, createConsole, createNode } from '../../src/index.ts';
 
 describe('the console before a login', () => {
   const sockets: Socket[] = [];

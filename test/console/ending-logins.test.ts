@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import type { Access } from '../../src/cluster/access/api.js';
-import { Caller } from '../../src/node/logins/caller.js';
-import { RequestGuard, type GuardParts } from '../../src/console/access/request-guard.js';
-import { SessionCookies } from '../../src/console/access/session-cookies.js';
-import type { Logins, SessionUser } from '../../src/node/logins/logins.js';
-import { serveConsole } from '../../src/console/console-service.js';
-import type { ConsoleRequest } from '../../src/console/http-message.js';
-import { NodeSecrets } from '../../src/io/nodejs/node-secrets.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import type { Access } from '../../src/cluster/access/api.ts';
+import { Caller } from '../../src/node/logins/caller.ts';
+import { RequestGuard, type GuardParts } from '../../src/console/access/request-guard.ts';
+import { SessionCookies } from '../../src/console/access/session-cookies.ts';
+import type { Logins, SessionUser } from '../../src/node/logins/logins.ts';
+import { serveConsole } from '../../src/console/console-service.ts';
+import type { ConsoleRequest } from '../../src/console/http-message.ts';
+import { NodeSecrets } from '../../src/io/nodejs/node-secrets.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 const toRequest = (headers: object): ConsoleRequest => ({ headers, from: '127.0.0.1' }) as ConsoleRequest;
 const createGuard = (parts: Partial<GuardParts>): RequestGuard =>

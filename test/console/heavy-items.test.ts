@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { call, defineService, stream } from '../../src/cluster/rpc/contract.js';
-import { openConsole } from '../../src/console/open-console.js';
-import { base64ToBytes, bytesToBase64 } from '../../src/base/base64.js';
-import { CancelSource } from '../../src/base/cancel.js';
-import { readField } from '../../src/base/errors.js';
-import { textToBytes } from '../../src/base/text.js';
-import { LayoutDecoder } from '../../src/io/codec/layout-decoder.js';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { ReadingCapacity } from '../../src/state/streams/reading/reading-capacity.js';
-import { startSmallHeaps } from '../small-heaps.js';
-import { sentToText } from './sent-text.js';
+import { call, defineService, stream } from '../../src/cluster/rpc/contract.ts';
+import { openConsole } from '../../src/console/open-console.ts';
+import { base64ToBytes, bytesToBase64 } from '../../src/base/base64.ts';
+import { CancelSource } from '../../src/base/cancel.ts';
+import { readField } from '../../src/base/errors.ts';
+import { textToBytes } from '../../src/base/text.ts';
+import { LayoutDecoder } from '../../src/io/codec/layout-decoder.ts';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
+import { ReadingCapacity } from '../../src/state/streams/reading/reading-capacity.ts';
+import { startSmallHeaps } from '../small-heaps.ts';
+import { sentToText } from './sent-text.ts';
 
 const feed = defineService('feed', { version: '1.0.0', methods: { all: stream() } });
 /** It counts as 1.2 MB, so two fit into an eighth of the heap. */

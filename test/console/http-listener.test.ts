@@ -3,14 +3,14 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { ConsolePort } from '../../src/console/access/console-port.js';
-import type { ConsoleApp } from '../../src/console/console-app.js';
-import { HttpListener } from '../../src/console/http-listener.js';
-import type { LiveResponse, PlainResponse } from '../../src/console/http-message.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { Pending } from '../../src/base/pending.js';
-import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import type { ConsolePort } from '../../src/console/access/console-port.ts';
+import type { ConsoleApp } from '../../src/console/console-app.ts';
+import { HttpListener } from '../../src/console/http-listener.ts';
+import type { LiveResponse, PlainResponse } from '../../src/console/http-message.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { Pending } from '../../src/base/pending.ts';
+import { UnreadBytes } from '../../src/io/transport/unread-bytes.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 /** More than the system takes. */
 const length = 8 * 2 ** 20;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { Access } from '../../src/cluster/access/api.js';
-import { Caller } from '../../src/node/logins/caller.js';
-import type { ClusterSample } from '../../src/console/cluster-sample.js';
-import { LiveFeed } from '../../src/console/live-feed.js';
-import { CancelSource } from '../../src/base/cancel.js';
-import { createLocalBus } from '../../src/index.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import type { Access } from '../../src/cluster/access/api.ts';
+import { Caller } from '../../src/node/logins/caller.ts';
+import type { ClusterSample } from '../../src/console/cluster-sample.ts';
+import { LiveFeed } from '../../src/console/live-feed.ts';
+import { CancelSource } from '../../src/base/cancel.ts';
+import { createLocalBus } from '../../src/index.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('the live feeds of several viewers', () => {
   it('serialize the value of an event once, and again after a change', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { key, TenantSite } from '../cluster/access/tenant-site.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { key, TenantSite } from '../cluster/access/tenant-site.ts';
 
 describe('the HTTP API, for a program in another language', () => {
   let site: TenantSite;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { JsonLogger } from '../../src/io/nodejs/json-logger.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { logEntryToLine } from '../../src/io/nodejs/repeat-limit-logger.js';
+import { JsonLogger } from '../../src/io/nodejs/json-logger.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import { logEntryToLine } from '../../src/io/nodejs/repeat-limit-logger.ts';
 
 const odd = '<script>"} 1\\\nerror  made up\u001b[2J\u202e';
 const long = 'n'.repeat(65_536);

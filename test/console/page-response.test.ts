@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate as settle } from 'node:timers/promises';
-import { throttlePage } from '../../src/console/page-response.js';
-import { TurnClock } from '../io/transport/turn-clock.js';
+import { throttlePage } from '../../src/console/page-response.ts';
+import { TurnClock } from '../io/transport/turn-clock.ts';
 
 describe('requests that wait for the page', () => {
   for (const [outcome, load] of [

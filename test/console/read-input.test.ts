@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { boolean, duration } from '../../src/config/kinds.js';
-import { prepareJson, readBody, readJson, readQuery } from '../../src/console/read-input.js';
-import { textToBytes } from '../../src/base/text.js';
-import { finishNow } from '../../src/base/time/slices.js';
+import { boolean, duration } from '../../src/config/kinds.ts';
+import { prepareJson, readBody, readJson, readQuery } from '../../src/console/read-input.ts';
+import { textToBytes } from '../../src/base/text.ts';
+import { finishNow } from '../../src/base/time/slices.ts';
 
 const shape = { timeoutMs: duration({ required: true }), dryRun: boolean() };
 

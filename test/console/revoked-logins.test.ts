@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { LiveAccess } from '../../src/cluster/access/live-access.js';
-import { resolveAccess } from '../../src/cluster/access/options.js';
-import { serveConsole } from '../../src/console/console-service.js';
-import type { ConsoleResponse, ConsoleRequest } from '../../src/console/http-message.js';
-import { openConsole } from '../../src/console/open-console.js';
-import { CancelSource } from '../../src/base/cancel.js';
-import { after } from '../../src/base/clock.js';
-import { readField } from '../../src/base/errors.js';
-import { textToBytes } from '../../src/base/text.js';
-import { auditOf } from '../../src/host/node-audit.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { LiveAccess } from '../../src/cluster/access/live-access.ts';
+import { resolveAccess } from '../../src/cluster/access/options.ts';
+import { serveConsole } from '../../src/console/console-service.ts';
+import type { ConsoleResponse, ConsoleRequest } from '../../src/console/http-message.ts';
+import { openConsole } from '../../src/console/open-console.ts';
+import { CancelSource } from '../../src/base/cancel.ts';
+import { after } from '../../src/base/clock.ts';
+import { readField } from '../../src/base/errors.ts';
+import { textToBytes } from '../../src/base/text.ts';
+import { auditOf } from '../../src/host/node-audit.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const password = 'the old password';
 const basic = (given: string): object => ({ authorization: `Basic ${btoa(`eva:${given}`)}` });

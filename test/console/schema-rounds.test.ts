@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SchemaRounds } from '../../src/console/clients/schema-rounds.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { SchemaRounds } from '../../src/console/clients/schema-rounds.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('schema queries', () => {
   it('are sent to the nodes once a second, however many requests arrive', async () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { toEventMessage } from '../../src/console/clients/short-event-cache.js';
-import { SocketOutbox } from '../../src/console/clients/socket-outbox.js';
-import { WriteTimeSlice } from '../../src/io/transport/write-time-slice.js';
-import { SpentClock } from '../spent-clock.js';
-import { sentToText } from './sent-text.js';
+import { toEventMessage } from '../../src/console/clients/short-event-cache.ts';
+import { SocketOutbox } from '../../src/console/clients/socket-outbox.ts';
+import { WriteTimeSlice } from '../../src/io/transport/write-time-slice.ts';
+import { SpentClock } from '../spent-clock.ts';
+import { sentToText } from './sent-text.ts';
 
 function open(clock: SpentClock, timeSlice: WriteTimeSlice, writeMs: number) {
   const socket = { sent: new Array<string>(), isBehind: false, waitingMax: Infinity };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { operations } from '../../src/console/operations.js';
-import { toTrafficName, trafficOperations } from '../../src/console/traffic.js';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { loadOperations } from '../../src/node/all-operations.js';
-import { allRights, TenantSite } from '../cluster/access/tenant-site.js';
+import { operations } from '../../src/console/operations.ts';
+import { toTrafficName, trafficOperations } from '../../src/console/traffic.ts';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
+import { loadOperations } from '../../src/node/all-operations.ts';
+import { allRights, TenantSite } from '../cluster/access/tenant-site.ts';
 
 describe('the traffic quotas of the HTTP API', function suite() {
   this.timeout(60_000);

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import { type ModbusRegister, resolveRegisters } from '../../src/features/devices/network/modbus/register-table.js';
-import { valueToRequest } from '../../src/features/devices/network/modbus/register-values.js';
-import { speak } from '../features/devices/protocols/speaker.js';
-import { readNamedBlock } from './snippets.js';
+import { type ModbusRegister, resolveRegisters } from '../../src/features/devices/network/modbus/register-table.ts';
+import { valueToRequest } from '../../src/features/devices/network/modbus/register-values.ts';
+import { speak } from '../features/devices/protocols/speaker.ts';
+import { readNamedBlock } from './snippets.ts';
 
 describe('the device guides', () => {
   const listeners = 'docs/guide/other-protocols.md';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { entries } from '../../bench/contenders.js';
-import { comparisonText } from '../../bench/harness/comparison.js';
-import { findDigest } from '../../bench/harness/digest.js';
-import { pageFile, pageText, readPage } from '../../bench/harness/page.js';
-import { makeReport, peerVersions } from '../../bench/harness/report.js';
-import { sizingPath, sizingText } from '../../bench/harness/sizing.js';
-import { suites } from '../../bench/suites.js';
+import { entries } from '../../bench/contenders.ts';
+import { comparisonText } from '../../bench/harness/comparison.ts';
+import { findDigest } from '../../bench/harness/digest.ts';
+import { pageFile, pageText, readPage } from '../../bench/harness/page.ts';
+import { makeReport, peerVersions } from '../../bench/harness/report.ts';
+import { sizingPath, sizingText } from '../../bench/harness/sizing.ts';
+import { suites } from '../../bench/suites.ts';
 
 describe('the benchmark page', () => {
   const differs = 'run `npm run bench -- report`: the page is not what its lines give';

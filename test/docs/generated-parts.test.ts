@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { createErrorTable } from '../../scripts/reference/error-table.js';
-import { fillParts, pagesWithParts } from '../../scripts/reference/generated-parts.js';
+import { createErrorTable } from '../../scripts/reference/error-table.ts';
+import { fillParts, pagesWithParts } from '../../scripts/reference/generated-parts.ts';
 
 describe('the generated parts of the reference', function parts() {
   this.timeout(60_000);

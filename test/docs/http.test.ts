@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { generatedFiles } from '../../scripts/api/generated-files.js';
+import { generatedFiles } from '../../scripts/api/generated-files.ts';
 
 describe('the files generated from the operations', function generated() {
   this.timeout(180_000);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { fillLimitNumbers } from '../../scripts/reference/limit-numbers.js';
+import { fillLimitNumbers } from '../../scripts/reference/limit-numbers.ts';
 
 describe('the limits page', function limits() {
   this.timeout(60_000);

@@ -1,7 +1,7 @@
 /** Links between the documents: each leads to a file and a heading that exist, and the index has every page. */
 import assert from 'node:assert/strict';
-import { findBrokenLinks, linksOf } from './links.js';
-import { findDocuments } from './snippets.js';
+import { findBrokenLinks, linksOf } from './links.ts';
+import { findDocuments } from './snippets.ts';
 
 describe('links in the docs', () => {
   const documents = [...findDocuments(), 'CHANGELOG.md'];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { readMetrics } from '../../scripts/monitoring.js';
-import { readMetricDeclarations } from '../../scripts/reference/metric-tables.js';
-import { listSourceFiles } from '../../scripts/reference/source-files.js';
+import { readMetrics } from '../../scripts/monitoring.ts';
+import { readMetricDeclarations } from '../../scripts/reference/metric-tables.ts';
+import { listSourceFiles } from '../../scripts/reference/source-files.ts';
 
 /** A metric, the type that has the values of one of its labels, and the members of that type that are no such value. */
 const valueTypes = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { createMonitoringFiles, readMetrics } from '../../scripts/monitoring.js';
+import { createMonitoringFiles, readMetrics } from '../../scripts/monitoring.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 

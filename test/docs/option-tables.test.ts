@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createOptionTables, listRows } from '../../scripts/option-tables.js';
-import { loadDocumentKinds } from '../../src/cli/file-schemas.js';
-import { nodeFields } from '../../src/node/options/node-fields.js';
+import { createOptionTables, listRows } from '../../scripts/option-tables.ts';
+import { loadDocumentKinds } from '../../src/cli/file-schemas.ts';
+import { nodeFields } from '../../src/node/options/node-fields.ts';
 
 describe('the option tables', function tables() {
   this.timeout(60_000);

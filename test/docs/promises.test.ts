@@ -1,16 +1,16 @@
 /** Behaviour and examples that the guides show, and that no other test covers. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { checkEncrypted } from '../../src/cli/login/console-client.js';
-import { resolveNodeConfig } from '../../src/cli/node-config.js';
-import { packageVersion } from '../../src/base/version.js';
-import { findColumns } from '../../src/features/devices/commands/device-columns.js';
-import { requestNames } from '../../src/features/devices/gateway/json-requests.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { createNode } from '../../src/node/create-node.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { TenantSite } from '../cluster/access/tenant-site.js';
-import { readNamedBlock } from './snippets.js';
+import { checkEncrypted } from '../../src/cli/login/console-client.ts';
+import { resolveNodeConfig } from '../../src/cli/node-config.ts';
+import { packageVersion } from '../../src/base/version.ts';
+import { findColumns } from '../../src/features/devices/commands/device-columns.ts';
+import { requestNames } from '../../src/features/devices/gateway/json-requests.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { TenantSite } from '../cluster/access/tenant-site.ts';
+import { readNamedBlock } from './snippets.ts';
 
 describe('a pre-provisioned device token', () => {
   it('is imported from the column Access token, while the column token is a password', () => {

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { isBuiltin } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { readNamedBlock } from './snippets.js';
+import { readNamedBlock } from './snippets.ts';
 
 const toUrl = (path: string): string => pathToFileURL(resolve(path)).href;
 
@@ -23,12 +22,11 @@ describe('the recipes', function () {
       .replace("'scalebus'", `'${toUrl('src/index.ts')}'`)
       .replace("'zod'", `'${import.meta.resolve('zod')}'`)
       .replace('createNode({', `$& port: ${port}, seeds: [],`);
-    const file = join(folder, `${name}.ts`);
+    const file = join(folder, `${name}.mts`);
     const crashing =
       dieBefore === undefined ? code : code.replace(dieBefore, "process.kill(process.pid, 'SIGKILL'); $&");
     writeFileSync(file, `process.chdir(${JSON.stringify(folder)});\n${crashing}`);
-    const flags = ['--import', toUrl('scripts/typescript.js'), file, argument];
-    const { status, signal, stdout, stderr } = spawnSync(process.execPath, flags, {
+    const { status, signal, stdout, stderr } = spawnSync(process.execPath, [file, argument], {
       encoding: 'utf8',
       timeout: 90_000,
     });
@@ -36,8 +34,7 @@ describe('the recipes', function () {
     return stdout.split('\n').slice(0, -1);
   }
 
-  it('store one event for each committed order, wherever the outbox crashes', function () {
-    if (!isBuiltin('node:sqlite')) this.skip();
+  it('store one event for each committed order, wherever the outbox crashes', () => {
     run('outbox', '1', "db.exec('COMMIT')");
     run('outbox', '2', 'await relay()');
     run('outbox', '3', "db.prepare('DELETE");

@@ -1,7 +1,7 @@
 /** The tables of the reference against the code that they are about. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { isErrorCode, mayHaveRun } from '../../src/base/errors.js';
+import { isErrorCode, mayHaveRun } from '../../src/base/errors.ts';
 
 /** Options whose every name must stand in a document, in back quotes. */
 const documented: readonly (readonly [string, string, string])[] = [

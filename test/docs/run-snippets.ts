@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { transform } from 'esbuild';
-import { drawLabel, type Program } from '../integration/process-fixture.js';
-import type { UserFolder } from '../package/user-folder.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { findOutputs, findSnippets, type Snippet } from './snippets.js';
+import { drawLabel, type Program } from '../integration/process-fixture.ts';
+import type { UserFolder } from '../package/user-folder.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { findOutputs, findSnippets, type Snippet } from './snippets.ts';
 
 /** Blocks of a document that run together. */
 export interface Example {

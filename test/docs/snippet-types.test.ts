@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { type Block, findAllBlocks, findDocuments } from './snippets.js';
+import { type Block, findAllBlocks, findDocuments } from './snippets.ts';
 
 const blocks = findDocuments().flatMap(findAllBlocks);
 const snippets = blocks.filter(({ info }) => /^ts\b/.test(info));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { type Block, findAllBlocks, findDocuments } from './snippets.js';
+import { type Block, findAllBlocks, findDocuments } from './snippets.ts';
 
 const tests = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.ts') && !name.endsWith('tested-blocks.test.ts'))

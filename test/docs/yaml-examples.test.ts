@@ -9,11 +9,11 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { dirname, extname, join, relative } from 'node:path';
 import { parseAllDocuments } from 'yaml';
-import { checkFile } from '../../src/cli/check-files.js';
-import { loadExtensions } from '../../src/cli/load-extensions.js';
-import { errorText } from '../../src/base/errors.js';
-import { readRegistryConfig } from '../../src/state/registry/registry-config.js';
-import { type Block, findAllBlocks, findDocuments } from './snippets.js';
+import { checkFile } from '../../src/cli/check-files.ts';
+import { loadExtensions } from '../../src/cli/load-extensions.ts';
+import { errorText } from '../../src/base/errors.ts';
+import { readRegistryConfig } from '../../src/state/registry/registry-config.ts';
+import { type Block, findAllBlocks, findDocuments } from './snippets.ts';
 
 /** What a file contains that an example names and its page does not show. */
 const standIns: Readonly<Record<string, string>> = {

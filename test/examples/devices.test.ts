@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { RoomAir } from '../../examples/demo/devices.js';
+import { RoomAir } from '../../examples/demo/devices.ts';
 
 describe("the demo's rooms", () => {
   it('get warm enough for an alarm within seconds, and cool enough with a fan', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, request } from 'node:http';
-import { drawLabel, eventually, Programs } from '../integration/process-fixture.js';
+import { drawLabel, eventually, Programs } from '../integration/process-fixture.ts';
 
 describe('the example for Fastify @slow', function fastify() {
   this.timeout(180_000);

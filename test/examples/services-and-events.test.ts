@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { findAllBlocks } from '../docs/snippets.js';
+import { findAllBlocks } from '../docs/snippets.ts';
 
 describe('the example of services and events', () => {
   it('has exactly the files of its tutorial', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import type { View } from '../../examples/demo/process.js';
-import { type Shown, viewLines } from '../../examples/demo/view.js';
+import type { View } from '../../examples/demo/process.ts';
+import { type Shown, viewLines } from '../../examples/demo/view.ts';
 
 describe('the live view of the demo', () => {
   const view: View = {

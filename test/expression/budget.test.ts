@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { Budget } from '../../src/expression/budget.js';
-import { createEnvironment } from '../../src/expression/environment.js';
-import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
-import { functionCosts } from '../../src/expression/function-costs.js';
-import { TemplateCompiler } from '../../src/expression/template-compiler.js';
-import { ruleMessage } from '../../src/testing/conformance/rule-node.js';
+import { Budget } from '../../src/expression/budget.ts';
+import { createEnvironment } from '../../src/expression/environment.ts';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.ts';
+import { functionCosts } from '../../src/expression/function-costs.ts';
+import { TemplateCompiler } from '../../src/expression/template-compiler.ts';
+import { ruleMessage } from '../../src/testing/conformance/rule-node.ts';
 
 const place = (): { line: number; column: number } => ({ line: 1, column: 1 });
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);

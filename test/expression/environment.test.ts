@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import type { RuleFunctions } from '../../src/expression/api.js';
-import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
-import { ruleMessage } from '../../src/testing/conformance/rule-node.js';
-import { Simulator } from '../../src/testing/simulator.js';
-import { speak } from '../features/devices/protocols/speaker.js';
+import type { RuleFunctions } from '../../src/expression/api.ts';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.ts';
+import { ruleMessage } from '../../src/testing/conformance/rule-node.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
+import { speak } from '../features/devices/protocols/speaker.ts';
 
 const value = { t: 31.26, flags: 0b11_0000, list: [1, 40], data: 'CP0=', id: 7, properties: {} };
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
-import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
-import { TemplateCompiler } from '../../src/expression/template-compiler.js';
-import type { RuleMessage } from '../../src/features/rules/api.js';
-import { ruleMessage } from '../../src/testing/conformance/rule-node.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.ts';
+import { TemplateCompiler } from '../../src/expression/template-compiler.ts';
+import type { RuleMessage } from '../../src/features/rules/api.ts';
+import { ruleMessage } from '../../src/testing/conformance/rule-node.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 const message = ruleMessage(
   { t: 31.5, n: 3, text: 'x', list: [1, 2, 3], deep: { a: null }, ['__proto__']: 1 },

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { matchesSegments, parsePattern, readCaptures, segmentToText } from '../../src/base/topic.js';
-import { createCaptureReader } from '../../src/features/rules/rule-captures.js';
-import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { matchesSegments, parsePattern, readCaptures, segmentToText } from '../../src/base/topic.ts';
+import { createCaptureReader } from '../../src/features/rules/rule-captures.ts';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 const simulator = new Simulator({ seed: 1 });
 const pick = <T>(...choices: T[]): T => choices[simulator.random.below(choices.length)] as T;

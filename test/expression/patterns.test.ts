@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
-import { toPattern } from '../../src/expression/patterns.js';
-import { compileRules } from '../../src/features/rules/rule-compiler.js';
-import { ruleMessage } from '../../src/testing/conformance/rule-node.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.ts';
+import { toPattern } from '../../src/expression/patterns.ts';
+import { compileRules } from '../../src/features/rules/rule-compiler.ts';
+import { ruleMessage } from '../../src/testing/conformance/rule-node.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
 
 function evaluate(text: string, value: unknown): { readonly result: unknown; readonly doubts: readonly string[] } {
   const doubts: string[] = [];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import { toData, toReadable } from '../../src/expression/plain-values.js';
+import { toData, toReadable } from '../../src/expression/plain-values.ts';
 
 const plain = { list: [{ at: 1, level: Number.NaN }, null], wave: new Float32Array(2), tags: new Set(['a']) };
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import { errorText } from '../../src/base/errors.js';
-import { finishNow } from '../../src/base/time/slices.js';
-import { createEnvironment } from '../../src/expression/environment.js';
-import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
-import { SlicedEvaluation } from '../../src/expression/sliced-evaluation.js';
-import { WorkMeter } from '../../src/expression/work-meter.js';
-import { ruleMessage } from '../../src/testing/conformance/rule-node.js';
+import { errorText } from '../../src/base/errors.ts';
+import { finishNow } from '../../src/base/time/slices.ts';
+import { createEnvironment } from '../../src/expression/environment.ts';
+import { ExpressionCompiler } from '../../src/expression/expression-compiler.ts';
+import { SlicedEvaluation } from '../../src/expression/sliced-evaluation.ts';
+import { WorkMeter } from '../../src/expression/work-meter.ts';
+import { ruleMessage } from '../../src/testing/conformance/rule-node.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const doubled = (start: string, twice: string, times: number): string =>

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Held } from './history.js';
-import type { Workload, WorkloadContext } from './workloads.js';
+import type { Held } from './history.ts';
+import type { Workload, WorkloadContext } from './workloads.ts';
 
 /** The name of the edge, of its machine and of its account. */
 export const edgeName = 'edge';

@@ -2,10 +2,10 @@
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { pickRandom, type Random } from '../../src/base/random.js';
-import type { DiskKind, Machine } from './machines.js';
-import type { NodeProcess } from './node-process.js';
-import type { Sickness } from './sickness.js';
+import { pickRandom, type Random } from '../../src/base/random.ts';
+import type { DiskKind, Machine } from './machines.ts';
+import type { NodeProcess } from './node-process.ts';
+import type { Sickness } from './sickness.ts';
 
 /** Where a fault strikes. */
 export interface Scene {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { History, type Promises } from './history.js';
+import { History, type Promises } from './history.ts';
 
 /** 1 is confirmed at place 7 and consumed, 2 is refused, and the end of 3 is unknown. */
 function createHistory(promises: Promises = {}): History {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { History, type Outcome } from './history.js';
-import { listHeld } from './latest-checker.js';
+import { History, type Outcome } from './history.ts';
+import { listHeld } from './latest-checker.ts';
 
 const confirmed: Outcome = { result: 'confirmed' };
 

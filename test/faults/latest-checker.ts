@@ -1,4 +1,4 @@
-import type { Held } from './history.js';
+import type { Held } from './history.ts';
 
 /** What a cluster says about one meter, while nobody writes. */
 export interface SeenMeter {

@@ -1,10 +1,10 @@
 /** `npm run bench -- faults`: the trials of the fault tests, for their times. It takes the same variables. */
-import { errorText } from '../../src/base/errors.js';
-import { faults } from './faults.js';
-import { findObstacle } from './machines.js';
-import { readPlan } from './plan.js';
-import { timesToText } from './times-table.js';
-import { type Measured, runTrial } from './trial-run.js';
+import { errorText } from '../../src/base/errors.ts';
+import { faults } from './faults.ts';
+import { findObstacle } from './machines.ts';
+import { readPlan } from './plan.ts';
+import { timesToText } from './times-table.ts';
+import { type Measured, runTrial } from './trial-run.ts';
 
 const withGoals = Object.entries(faults).flatMap(([name, { goalSeconds, goalSlowdown }]) =>
   (goalSeconds ?? goalSlowdown) === undefined ? [] : name,

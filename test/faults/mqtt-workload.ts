@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import { connectToBroker } from './local-broker.js';
-import type { Workload, WorkloadContext } from './workloads.js';
+import { connectToBroker } from './local-broker.ts';
+import type { Workload, WorkloadContext } from './workloads.ts';
 
 const lanes = [0, 1, 2, 3];
 const answerMs = 30_000;

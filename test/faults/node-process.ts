@@ -2,10 +2,10 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { builtCommand } from '../integration/built-package.js';
-import { Ipc, type IpcMessage } from '../integration/ipc.js';
-import type { Machine } from './machines.js';
-import type { Arrival, NodeOrder } from './node-program.js';
+import { builtCommand } from '../integration/built-package.ts';
+import { Ipc, type IpcMessage } from '../integration/ipc.ts';
+import type { Machine } from './machines.ts';
+import type { Arrival, NodeOrder } from './node-program.ts';
 
 const processMs = 60_000;
 /** Tests have flags that save processor time, and the bench has none. */

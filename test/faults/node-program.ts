@@ -1,11 +1,11 @@
 /** One node of the fault tests. It is compiled to run the built package, and does what the test asks. */
-import * as scalebus from '../../src/index.js';
-import { Ipc, type IpcMessage } from '../integration/ipc.js';
-import type { Outcome } from './history.js';
-import { brokerAddress } from './local-broker.js';
-import { startTarget } from './report-senders.js';
-import { prepareSickness } from './sickness.js';
-import { type Workload, workloads } from './workloads.js';
+import * as scalebus from '../../src/index.ts';
+import { Ipc, type IpcMessage } from '../integration/ipc.ts';
+import type { Outcome } from './history.ts';
+import { brokerAddress } from './local-broker.ts';
+import { startTarget } from './report-senders.ts';
+import { prepareSickness } from './sickness.ts';
+import { type Workload, workloads } from './workloads.ts';
 
 /** What the process is started with. */
 export interface NodeOrder {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { faults } from './faults.js';
-import { commandOf, readPlan } from './plan.js';
+import { faults } from './faults.ts';
+import { commandOf, readPlan } from './plan.ts';
 
 describe('the plan of the fault tests', () => {
   it('assigns each three-node fault to the cluster without replication once in four seeds', () => {

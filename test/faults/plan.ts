@@ -1,7 +1,7 @@
 /** Which trials a run of the fault tests has. Variables choose them, so that a failure can be repeated alone. */
 import { availableParallelism } from 'node:os';
-import { type Fault, faults } from './faults.js';
-import { workloads } from './workloads.js';
+import { type Fault, faults } from './faults.ts';
+import { workloads } from './workloads.ts';
 
 /** One fault on one new cluster. */
 export interface Trial {

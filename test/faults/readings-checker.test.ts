@@ -1,6 +1,6 @@
-import type { HistoryPoint } from '../../src/index.js';
-import { itAccepts, itRefuses } from '../testing/checker-cases.js';
-import { findMissingWork, findReadingFaults } from './readings-checker.js';
+import type { HistoryPoint } from '../../src/index.ts';
+import { itAccepts, itRefuses } from '../testing/checker-cases.ts';
+import { findMissingWork, findReadingFaults } from './readings-checker.ts';
 
 const hourMs = 3_600_000;
 const point = (id: number, device = 'a/1'): HistoryPoint => ({ device, timeMs: id, properties: { id } });

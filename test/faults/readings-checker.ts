@@ -1,4 +1,4 @@
-import type { HistoryAnswer, HistoryPoint } from '../../src/index.js';
+import type { HistoryAnswer, HistoryPoint } from '../../src/index.ts';
 
 /** What a history says about one product, while nobody writes. Each point has the one reading `id`. */
 export interface SeenReadings {

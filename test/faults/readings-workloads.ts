@@ -1,8 +1,8 @@
-import type { HistoryPoint } from '../../src/index.js';
-import type { Held } from './history.js';
-import { findMissingWork, findReadingFaults, type SeenTable } from './readings-checker.js';
-import { readTrueMs } from './sickness.js';
-import type { Workload, WorkloadContext } from './workloads.js';
+import type { HistoryPoint } from '../../src/index.ts';
+import type { Held } from './history.ts';
+import { findMissingWork, findReadingFaults, type SeenTable } from './readings-checker.ts';
+import { readTrueMs } from './sickness.ts';
+import type { Workload, WorkloadContext } from './workloads.ts';
 
 const dayMs = 86_400_000;
 /** A report without a time gets that of its node, whose clock may be wrong by a year. */

@@ -1,7 +1,7 @@
-import { findObstacle } from './machines.js';
-import { readPlan } from './plan.js';
-import { timesToText } from './times-table.js';
-import { TrialQueue } from './trial-queue.js';
+import { findObstacle } from './machines.ts';
+import { readPlan } from './plan.ts';
+import { timesToText } from './times-table.ts';
+import { TrialQueue } from './trial-queue.ts';
 
 describe('nodes with real processes, disks and networks lose no confirmed data', function realNodes() {
   // Every wait of a trial has its own limit.

@@ -1,6 +1,6 @@
 /** The workloads of the fault tests that live in the registry. */
-import type { Held } from './history.js';
-import type { Workload, WorkloadContext } from './workloads.js';
+import type { Held } from './history.ts';
+import type { Workload, WorkloadContext } from './workloads.ts';
 
 const locks = [0, 1, 2, 3];
 const readsAtOnce = 50;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { generate, parse } from 'coap-packet';
-import { connectToBroker } from './local-broker.js';
+import { connectToBroker } from './local-broker.ts';
 
 /** Resolves when the report of a device is acknowledged. */
 export type SendReport = (topic: string, payload: string, id: number) => Promise<void>;

@@ -1,8 +1,8 @@
-import type { Held } from './history.js';
-import { listHeld, type SeenMeter, toMeter, toTemperature } from './latest-checker.js';
-import { readPoints } from './readings-workloads.js';
-import { createMqttSender, ports, sendByCoap, sendByHttp, type SendReport } from './report-senders.js';
-import type { Workload, WorkloadContext } from './workloads.js';
+import type { Held } from './history.ts';
+import { listHeld, type SeenMeter, toMeter, toTemperature } from './latest-checker.ts';
+import { readPoints } from './readings-workloads.ts';
+import { createMqttSender, ports, sendByCoap, sendByHttp, type SendReport } from './report-senders.ts';
+import type { Workload, WorkloadContext } from './workloads.ts';
 
 /** How a device reports. It is the name of its product too. */
 export type ReportWay = 'mqtt3' | 'mqtt5' | 'http' | 'coap';

@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connectAsync, type MqttClient } from 'mqtt';
-import { errorText } from '../../src/base/errors.js';
-import { builtCommand } from '../integration/built-package.js';
-import { type Program, Programs } from '../integration/process-fixture.js';
+import { errorText } from '../../src/base/errors.ts';
+import { builtCommand } from '../integration/built-package.ts';
+import { type Program, Programs } from '../integration/process-fixture.ts';
 
 /** A node runs for `runMs` of each `periodMs`. */
 interface Share {

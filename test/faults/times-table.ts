@@ -1,7 +1,7 @@
-import { median } from '../../bench/harness/stats.js';
-import { alignRows } from '../../bench/harness/table.js';
-import type { Measured } from './trial-run.js';
-import { workloads } from './workloads.js';
+import { median } from '../../bench/harness/stats.ts';
+import { alignRows } from '../../bench/harness/table.ts';
+import type { Measured } from './trial-run.ts';
+import { workloads } from './workloads.ts';
 
 const recoveryGoalSeconds = 15;
 

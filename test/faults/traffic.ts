@@ -1,11 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorText } from '../../src/base/errors.js';
-import { within } from '../../src/base/time/waiting.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
-import { type Held, History, type Outcome } from './history.js';
-import type { NodeProcess } from './node-process.js';
-import { longestWaitMs, recoveryMs, slowdown, type Write } from './waits.js';
-import type { WorkloadKind } from './workloads.js';
+import { errorText } from '../../src/base/errors.ts';
+import { within } from '../../src/base/time/waiting.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
+import { type Held, History, type Outcome } from './history.ts';
+import type { NodeProcess } from './node-process.ts';
+import { longestWaitMs, recoveryMs, slowdown, type Write } from './waits.ts';
+import type { WorkloadKind } from './workloads.ts';
 
 /** For each writer of a node, `insists` says whether it does. The writes in a row are enough to reach every stream, key and lock. */
 const paces = {

@@ -1,5 +1,5 @@
-import type { Plan, Trial } from './plan.js';
-import { type Measured, runTrial } from './trial-run.js';
+import type { Plan, Trial } from './plan.ts';
+import { type Measured, runTrial } from './trial-run.ts';
 
 /** Runs the trials of a plan in their order, some side by side: most of a trial is waiting. */
 export class TrialQueue {

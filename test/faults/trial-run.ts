@@ -2,17 +2,17 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorText } from '../../src/base/errors.js';
-import { pickRandom, type Random, SeededRandom } from '../../src/base/random.js';
-import type { NodeOptions } from '../../src/index.js';
-import { compileProgram, createModuleFolder } from '../integration/built-package.js';
-import { edgeName } from './edge-workload.js';
-import { createMachines, type Machine } from './machines.js';
-import { NodeProcess } from './node-process.js';
-import type { Arrival } from './node-program.js';
-import { commandOf, type Trial } from './plan.js';
-import { Traffic } from './traffic.js';
-import { workloads } from './workloads.js';
+import { errorText } from '../../src/base/errors.ts';
+import { pickRandom, type Random, SeededRandom } from '../../src/base/random.ts';
+import type { NodeOptions } from '../../src/index.ts';
+import { compileProgram, createModuleFolder } from '../integration/built-package.ts';
+import { edgeName } from './edge-workload.ts';
+import { createMachines, type Machine } from './machines.ts';
+import { NodeProcess } from './node-process.ts';
+import type { Arrival } from './node-program.ts';
+import { commandOf, type Trial } from './plan.ts';
+import { Traffic } from './traffic.ts';
+import { workloads } from './workloads.ts';
 
 /** What one workload went through in a trial that has passed. */
 export interface Measured {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { longestWaitMs, recoveryMs, slowdown, type Write } from './waits.js';
+import { longestWaitMs, recoveryMs, slowdown, type Write } from './waits.ts';
 
 const confirmed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: true });
 const failed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: false });

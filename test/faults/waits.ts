@@ -1,5 +1,5 @@
 /** The times of the fault tests, from the writes of one writer. They are shown, and no test asserts them. */
-import { median } from '../../bench/harness/stats.js';
+import { median } from '../../bench/harness/stats.ts';
 
 /** One write of a writer, which begins the next one only after it. */
 export interface Write {

@@ -1,11 +1,11 @@
 /** What the nodes of the fault tests do, through the public API alone. Every write has a number of its own. */
-import type * as Package from '../../src/index.js';
-import { openEdge } from './edge-workload.js';
-import type { Held, Promises } from './history.js';
-import { openMqtt } from './mqtt-workload.js';
-import { openCompaction, openReadings } from './readings-workloads.js';
-import { openJobs, openLocks, openRegistry } from './registry-workloads.js';
-import { openLatest, openReports, type ReportWay } from './report-workload.js';
+import type * as Package from '../../src/index.ts';
+import { openEdge } from './edge-workload.ts';
+import type { Held, Promises } from './history.ts';
+import { openMqtt } from './mqtt-workload.ts';
+import { openCompaction, openReadings } from './readings-workloads.ts';
+import { openJobs, openLocks, openRegistry } from './registry-workloads.ts';
+import { openLatest, openReports, type ReportWay } from './report-workload.ts';
 
 /** One kind of stored data. */
 export interface Workload {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { defineObject } from '../../src/features/objects/define-object.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { LogStateStore } from '../../src/io/storage/state/log-state-store.js';
-import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
-import { connect } from './broker/cluster-fixture.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { defineObject } from '../../src/features/objects/define-object.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { LogStateStore } from '../../src/io/storage/state/log-state-store.ts';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
+import { connect } from './broker/cluster-fixture.ts';
 
 const large = 'x'.repeat(50_000);
 const refusal = { code: 'disk-full', message: /state store of node . is full/ };

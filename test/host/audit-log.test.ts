@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../src/base/text.js';
-import { auditOf } from '../../src/host/node-audit.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { allRights, TenantSite } from '../cluster/access/tenant-site.js';
+import { textToBytes } from '../../src/base/text.ts';
+import { auditOf } from '../../src/host/node-audit.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { allRights, TenantSite } from '../cluster/access/tenant-site.ts';
 
 describe('the audit log of a node with a data directory', () => {
   let cluster: SimCluster;

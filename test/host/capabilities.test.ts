@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { byHello, byMethod, byTag, findCapable, findMissingCapability } from '../../src/host/capabilities.js';
+import { byHello, byMethod, byTag, findCapable, findMissingCapability } from '../../src/host/capabilities.ts';
 
 describe('capabilities of members', () => {
   it('counts a tag with an empty value', () => {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { TokenList } from '../../src/node/logins/token-list.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { loadDevices } from '../../src/features/devices/api/directory.js';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimRules, yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { tokensPath } from '../../src/state/resources/api/tokens-path.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { connect } from '../features/broker/cluster-fixture.js';
-import { LoneHistory } from '../features/history/embedded/lone-history.js';
-import { RolloutSite } from '../features/rollouts/rollout-site.js';
+import { TokenList } from '../../src/node/logins/token-list.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { loadDevices } from '../../src/features/devices/api/directory.ts';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimRules, yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { tokensPath } from '../../src/state/resources/api/tokens-path.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { connect } from '../features/broker/cluster-fixture.ts';
+import { LoneHistory } from '../features/history/embedded/lone-history.ts';
+import { RolloutSite } from '../features/rollouts/rollout-site.ts';
 
 const yearMs = 365 * 86_400_000;
 const data = '/data';

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { cautiousMs } from '../../src/base/time/cautious-time.js';
-import { probationMs } from '../../src/base/time/clock-check.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { operationsContract } from '../../src/host/operations-service/operations-contract.js';
-import { healthOf } from '../../src/host/node-health.js';
-import { createNode } from '../../src/index.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
-import { connect, publish } from '../features/broker/cluster-fixture.js';
+import { cautiousMs } from '../../src/base/time/cautious-time.ts';
+import { probationMs } from '../../src/base/time/clock-check.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { operationsContract } from '../../src/host/operations-service/operations-contract.ts';
+import { healthOf } from '../../src/host/node-health.ts';
+import { createNode } from '../../src/index.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
+import { connect, publish } from '../features/broker/cluster-fixture.ts';
 
 const hourMs = 3_600_000;
 const dayMs = 86_400_000;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../src/base/logger.js';
-import { type DirectoryUser, isCloneOf } from '../../src/host/directory-identity.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { readinessOf } from '../../src/host/readiness.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { type DirectoryUser, isCloneOf } from '../../src/host/directory-identity.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { readinessOf } from '../../src/host/readiness.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 
 const alone: NodeOptions = { data: '/data', registry: true };
 const refusal = {

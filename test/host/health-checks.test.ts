@@ -4,30 +4,30 @@ import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type LogFields, silentLogger } from '../../src/base/logger.js';
-import { bytesToText } from '../../src/base/text.js';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { invokeOnNode } from '../../src/host/operations-service/operations-contract.js';
-import { healthOf, type HealthCheck, healthChecks } from '../../src/host/node-health.js';
-import { GrowingBacklogs } from '../../src/host/growing-backlogs.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { readMetricLines } from '../../src/io/metrics/metrics-page.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { WatchedFiles } from '../../src/io/nodejs/watched-files.js';
-import { watchCertificates } from '../../src/io/tls/certificates.js';
-import { readValidities } from '../../src/io/tls/used-certificates.js';
-import { Caller } from '../../src/node/logins/caller.js';
-import { createLogins } from '../../src/node/logins/node-logins.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { compareVoters } from '../../src/state/registry/embedded/voter-warnings.js';
-import { stateLimits } from '../../src/state/registry/machine/replicated-state.js';
-import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
-import { BridgeLab } from '../features/bridges/bridge-lab.js';
-import { RolloutSite } from '../features/rollouts/rollout-site.js';
-import { receiverOf, ReceiverSite, ruleOf } from '../features/rules/receivers/receiver-site.js';
-import { Plant } from '../state/resources/plant.js';
-import { type Health, readHealth } from './read-health.js';
+import { type LogFields, silentLogger } from '../../src/base/logger.ts';
+import { bytesToText } from '../../src/base/text.ts';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { invokeOnNode } from '../../src/host/operations-service/operations-contract.ts';
+import { healthOf, type HealthCheck, healthChecks } from '../../src/host/node-health.ts';
+import { GrowingBacklogs } from '../../src/host/growing-backlogs.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { readMetricLines } from '../../src/io/metrics/metrics-page.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import { WatchedFiles } from '../../src/io/nodejs/watched-files.ts';
+import { watchCertificates } from '../../src/io/tls/certificates.ts';
+import { readValidities } from '../../src/io/tls/used-certificates.ts';
+import { Caller } from '../../src/node/logins/caller.ts';
+import { createLogins } from '../../src/node/logins/node-logins.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { compareVoters } from '../../src/state/registry/embedded/voter-warnings.ts';
+import { stateLimits } from '../../src/state/registry/machine/replicated-state.ts';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
+import { BridgeLab } from '../features/bridges/bridge-lab.ts';
+import { RolloutSite } from '../features/rollouts/rollout-site.ts';
+import { receiverOf, ReceiverSite, ruleOf } from '../features/rules/receivers/receiver-site.ts';
+import { Plant } from '../state/resources/plant.ts';
+import { type Health, readHealth } from './read-health.ts';
 
 const three = ['a', 'b', 'c'];
 const dayMs = 86_400_000;
@@ -421,7 +421,7 @@ describe('the health checks', function health() {
   });
 
   it('name each receiver and rule whose package is missing, before the first alarm', () => {
-    const flags = ['--import', './scripts/typescript.js', 'test/fixtures/old-mail-client.ts'];
+    const flags = ['test/fixtures/old-mail-client.ts'];
     const [during, after] = JSON.parse(execFileSync(process.execPath, flags, { encoding: 'utf8' })) as [Health, Health];
     assert.deepEqual(during.printed.match(/\S+(?= not ready: .*npm install nodemailer)/g), [
       'receiver/shift',

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { runSimHistory } from '../../src/testing/scenarios/history/sim-history.js';
-import { Lags, lagsOf } from '../../src/host/lags.js';
-import type { Metrics } from '../../src/io/metrics/api.js';
-import { noMetrics } from '../../src/io/metrics/no-metrics.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { runSimHistory } from '../../src/testing/scenarios/history/sim-history.ts';
+import { Lags, lagsOf } from '../../src/host/lags.ts';
+import type { Metrics } from '../../src/io/metrics/api.ts';
+import { noMetrics } from '../../src/io/metrics/no-metrics.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('the lags of a node', () => {
   it('are in the metrics while something is queued, even if its age cannot be read', async () => {

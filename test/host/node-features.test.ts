@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { defineFeature, extend, type Feature, type FeatureHost, type StopStage } from '../../src/host/feature.js';
-import type { NodeState } from '../../src/host/host-node.js';
-import { hostOf, perNode } from '../../src/host/host-of.js';
-import { NodeFeatures } from '../../src/host/node-features.js';
-import { features } from '../../src/node/features.js';
-import { streams } from '../../src/state/streams/feature.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { defineFeature, extend, type Feature, type FeatureHost, type StopStage } from '../../src/host/feature.ts';
+import type { NodeState } from '../../src/host/host-node.ts';
+import { hostOf, perNode } from '../../src/host/host-of.ts';
+import { NodeFeatures } from '../../src/host/node-features.ts';
+import { features } from '../../src/node/features.ts';
+import { streams } from '../../src/state/streams/feature.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const stages: readonly StopStage[] = ['first', 'work', 'storage', 'last'];
 

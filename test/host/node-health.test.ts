@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Concern, NodeHealth } from '../../src/host/node-health.js';
+import { type Concern, NodeHealth } from '../../src/host/node-health.ts';
 
 function about(subject: string, kind: Concern['kind'] = 'stopped', message = 'its disk is full'): Concern {
   return { kind, subject, message, remedy: 'make room' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { moduleStopMsMax } from '../../src/host/node-modules.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import { moduleStopMsMax } from '../../src/host/node-modules.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('modules on a node', () => {
   it('stop with it, the newest first, while the bus still works', async () => {

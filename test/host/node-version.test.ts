@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { versionTag, versionToText, withVersions } from '../../src/host/node-version.js';
+import { versionTag, versionToText, withVersions } from '../../src/host/node-version.ts';
 
 describe('the versions of members', () => {
   const member = { name: 'a', epoch: 2, address: '10.0.0.1:7700', status: 'alive', self: false };

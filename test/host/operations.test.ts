@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { findAction, findSubject } from '../../src/host/operations/audit-rule.js';
-import { defineOperation, type Operation } from '../../src/host/operations/operation.js';
-import { eachPage, takeRows } from '../../src/host/operations/paging.js';
-import { contractOf, defineWire } from '../../src/host/operations/wire.js';
-import { call } from '../../src/index.js';
-import { loadOperations } from '../../src/node/all-operations.js';
+import { findAction, findSubject } from '../../src/host/operations/audit-rule.ts';
+import { defineOperation, type Operation } from '../../src/host/operations/operation.ts';
+import { eachPage, takeRows } from '../../src/host/operations/paging.ts';
+import { contractOf, defineWire } from '../../src/host/operations/wire.ts';
+import { call } from '../../src/index.ts';
+import { loadOperations } from '../../src/node/all-operations.ts';
 
 describe('a declared operation', () => {
   const service = { name: 'scalebus.lamps', version: '1.0.0' } as const;

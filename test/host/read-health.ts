@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { ClusterError } from '../../src/base/errors.js';
-import type { CommandRuntime } from '../../src/host/commands/command.js';
-import { showReports } from '../../src/state/resources/commands/show-commit.js';
-import { checkHealth } from '../../src/state/resources/operations.js';
-import type { SimCluster } from '../../src/testing/sim-cluster.js';
-import { listProblems } from '../../web/data/list-problems.js';
+import { ClusterError } from '../../src/base/errors.ts';
+import type { CommandRuntime } from '../../src/host/commands/command.ts';
+import { showReports } from '../../src/state/resources/commands/show-commit.ts';
+import { checkHealth } from '../../src/state/resources/operations.ts';
+import type { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { listProblems } from '../../web/data/list-problems.ts';
 
 /** What an operator sees. */
 export interface Health {

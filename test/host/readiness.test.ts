@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { after } from '../../src/base/clock.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { healthOf } from '../../src/host/node-health.js';
-import { readinessOf } from '../../src/host/readiness.js';
-import { healthyDisk } from '../../src/testing/sim-disk.js';
-import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
-import { fillDisk } from '../testing/fill-disk.js';
-import { connect, cutOff, nodes, startBrokers } from '../features/broker/cluster-fixture.js';
+import { after } from '../../src/base/clock.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { healthOf } from '../../src/host/node-health.ts';
+import { readinessOf } from '../../src/host/readiness.ts';
+import { healthyDisk } from '../../src/testing/sim-disk.ts';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
+import { fillDisk } from '../testing/fill-disk.ts';
+import { connect, cutOff, nodes, startBrokers } from '../features/broker/cluster-fixture.ts';
 
 const options = withReplication(nodes);
 

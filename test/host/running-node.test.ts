@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.js';
-import { startRules } from '../../src/features/rules/node-rules.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.ts';
+import { startRules } from '../../src/features/rules/node-rules.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('a module on a node', () => {
   const notNodes = [undefined, null, 'n1', {}, () => undefined];

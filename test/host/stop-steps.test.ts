@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../src/base/errors.js';
-import { StopSteps } from '../../src/host/stop-steps.js';
+import { ClusterError } from '../../src/base/errors.ts';
+import { StopSteps } from '../../src/host/stop-steps.ts';
 
 describe('stop steps', () => {
   it('all run even if some fail, and name the failed ones at the end', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../src/host/node-health.js';
-import { Ranking } from '../../src/state/placement/machine/ranking.js';
-import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
+import { healthOf } from '../../src/host/node-health.ts';
+import { Ranking } from '../../src/state/placement/machine/ranking.ts';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 
 /** The letter of a name is its zone. */
 const names = ['x1', 'y1', 'z1', 'x2', 'y2', 'z2'];

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { generate } from 'mqtt-packet';
-import { eventually } from './process-fixture.js';
-import { RealBrokers } from './real-brokers.js';
+import { eventually } from './process-fixture.ts';
+import { RealBrokers } from './real-brokers.ts';
 
 describe('a CONNECT whose client has hung up before the broker reads it', function () {
   this.timeout(60_000);

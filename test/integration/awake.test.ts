@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Connection } from '../../src/io/transport/connections.js';
-import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.js';
-import { type NodeOptions, resolveNodeOptions } from '../../src/node/options/node-options.js';
-import { Opened, tlsFile } from './transport-fixture.js';
+import type { Connection } from '../../src/io/transport/connections.ts';
+import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.ts';
+import { type NodeOptions, resolveNodeOptions } from '../../src/node/options/node-options.ts';
+import { Opened, tlsFile } from './transport-fixture.ts';
 
 describe('a node that stays awake', () => {
   const opened = new Opened();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Agent, Crew } from '../../bench/harness/agents.js';
-import { until } from '../../bench/harness/clock.js';
-import { compile } from '../../bench/harness/compile.js';
-import { buildDir } from '../../bench/harness/paths.js';
+import { Agent, Crew } from '../../bench/harness/agents.ts';
+import { until } from '../../bench/harness/clock.ts';
+import { compile } from '../../bench/harness/compile.ts';
+import { buildDir } from '../../bench/harness/paths.ts';
 
 const actor = `
 export const roles = {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { entries } from '../../bench/contenders.js';
-import type { FloodResult, Seen } from '../../bench/child/bus.js';
-import { Crew } from '../../bench/harness/agents.js';
-import { compile } from '../../bench/harness/compile.js';
-import { Run } from '../../bench/harness/run.js';
-import { parseOptions } from '../../bench/options.js';
-import { assembleBus, resetBus } from '../../bench/suite/bus.js';
+import { entries } from '../../bench/contenders.ts';
+import type { FloodResult, Seen } from '../../bench/child/bus.ts';
+import { Crew } from '../../bench/harness/agents.ts';
+import { compile } from '../../bench/harness/compile.ts';
+import { Run } from '../../bench/harness/run.ts';
+import { parseOptions } from '../../bench/options.ts';
+import { assembleBus, resetBus } from '../../bench/suite/bus.ts';
 
 describe('events at a fixed rate', function paced() {
   this.timeout(60_000);

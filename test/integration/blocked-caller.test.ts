@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as wait } from 'node:timers/promises';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { createNode } from '../../src/node/create-node.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { createNode } from '../../src/node/create-node.ts';
 
 const slow = defineService('slow', { version: '1.0.0', methods: { read: call<number, number>() } });
 

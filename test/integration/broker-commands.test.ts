@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import { createProgram } from '../../src/cli/commands.js';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
-import { KeptTerminal } from '../cli/cli-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.ts';
+import { KeptTerminal } from '../cli/cli-fixture.ts';
 
 describe('the commands for an MQTT broker', function commands() {
   this.timeout(60_000);

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
-import { bundleOnce } from '../../scripts/package/bundle-once.js';
+import { bundleOnce } from '../../scripts/package/bundle-once.ts';
 
 const checkout = fileURLToPath(new URL('../..', import.meta.url));
 let folder: string | undefined;
@@ -34,7 +34,7 @@ export function createModuleFolder(): string {
   return made;
 }
 
-/** Writes a program of the checkout into a folder of `createModuleFolder`, with the built package for `src/index.js`. Returns its path. */
+/** Writes a program of the checkout into a folder of `createModuleFolder`, with the built package for `src/index.ts`. Returns its path. */
 export async function compileProgram(source: string, moduleFolder: string): Promise<string> {
   const outfile = join(moduleFolder, `${basename(source, '.ts')}.js`);
   await build({
@@ -51,7 +51,7 @@ export async function compileProgram(source: string, moduleFolder: string): Prom
         setup(bundler) {
           // Any other file of the source would be a second copy of what the package has.
           bundler.onResolve({ filter: /\/src\// }, ({ path }) =>
-            path.endsWith('/src/index.js')
+            path.endsWith('/src/index.ts')
               ? { path: 'scalebus', external: true }
               : { errors: [{ text: `${path} is not the entry of the package` }] },
           );

@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { CancelSource } from '../../src/base/cancel.js';
+import { CancelSource } from '../../src/base/cancel.ts';
 import type {
   BusApi,
   BusSubscription,
@@ -9,9 +9,9 @@ import type {
   Receipt,
   RespondHandler,
   SubscribeOptions,
-} from '../../src/cluster/bus/api.js';
-import type { Answer, EventParts, StartBody } from './bus-process.js';
-import { Ipc } from './ipc.js';
+} from '../../src/cluster/bus/api.ts';
+import type { Answer, EventParts, StartBody } from './bus-process.ts';
+import { Ipc } from './ipc.ts';
 
 /**
  * The bus of a node in another process. Handlers run here, and their results are sent back. Publishing returns no

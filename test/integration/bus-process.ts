@@ -1,7 +1,7 @@
 /** A node in a process of its own whose bus does what the parent process says; what its handlers do the parent does. */
-import { ClusterError, createNode, type ClusterNode } from '../../src/index.js';
-import type { BusEvent, BusSubscription, PublishOptions, SubscribeOptions } from '../../src/cluster/bus/api.js';
-import { Ipc } from './ipc.js';
+import { ClusterError, createNode, type ClusterNode } from '../../src/index.ts';
+import type { BusEvent, BusSubscription, PublishOptions, SubscribeOptions } from '../../src/cluster/bus/api.ts';
+import { Ipc } from './ipc.ts';
 
 /** How to begin a node. */
 export interface StartBody {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { drawLabel, type Program, Programs } from './process-fixture.js';
+import { drawLabel, type Program, Programs } from './process-fixture.ts';
 
 /** Published as fast as the healthy node takes them, once the other stands still. */
 const flood = 60_000;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
-import { createNode, type ClusterNode } from '../../src/index.js';
-import { checkBus } from '../cluster/bus/conformance/bus.js';
-import type { BusFixture } from '../cluster/bus/conformance/bus-context.js';
-import { realWaiter } from './link/link-waiter.js';
-import { buildTimeoutMs, compileProgram, createModuleFolder } from './built-package.js';
-import { BusProcess } from './bus-client.js';
-import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
+import { createNode, type ClusterNode } from '../../src/index.ts';
+import { checkBus } from '../cluster/bus/conformance/bus.ts';
+import type { BusFixture } from '../cluster/bus/conformance/bus-context.ts';
+import { realWaiter } from './link/link-waiter.ts';
+import { buildTimeoutMs, compileProgram, createModuleFolder } from './built-package.ts';
+import { BusProcess } from './bus-client.ts';
+import { drawLabel, eventually, type Program, Programs } from './process-fixture.ts';
 
 const names = ['a', 'b', 'c'] as const;
 

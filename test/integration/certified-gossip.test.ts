@@ -3,13 +3,13 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { freePort } from '../../bench/harness/ports.js';
-import type { LinkEvent } from '../../src/cluster/link/api.js';
-import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.js';
-import type { DatagramHandler, DatagramSocket } from '../../src/io/transport/datagrams.js';
-import { CertifiedGossip } from '../../src/node/certified-gossip.js';
-import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.js';
-import { resolveNodeOptions } from '../../src/node/options/node-options.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import type { LinkEvent } from '../../src/cluster/link/api.ts';
+import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.ts';
+import type { DatagramHandler, DatagramSocket } from '../../src/io/transport/datagrams.ts';
+import { CertifiedGossip } from '../../src/node/certified-gossip.ts';
+import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.ts';
+import { resolveNodeOptions } from '../../src/node/options/node-options.ts';
 
 const pem = (name: string): string => readFileSync(new URL(`../fixtures/tls/${name}.pem`, import.meta.url), 'utf8');
 const namesOf = (node: ClusterNode): string[] =>

@@ -4,13 +4,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
-import { createProgram } from '../../src/cli/commands.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
-import { KeptTerminal } from '../cli/cli-fixture.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { createModuleFolder } from './built-package.js';
-import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
+import { KeptTerminal } from '../cli/cli-fixture.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { createModuleFolder } from './built-package.ts';
+import { drawLabel, eventually, type Program, Programs } from './process-fixture.ts';
 
 describe('the command line, as processes', function commandLine() {
   this.timeout(120_000);

@@ -1,7 +1,7 @@
 /** A node whose wall clock the test sets. */
-import { healthOf } from '../../src/host/node-health.js';
-import { createNode, type NodeOptions } from '../../src/index.js';
-import { Ipc, type IpcMessage } from './ipc.js';
+import { healthOf } from '../../src/host/node-health.ts';
+import { createNode, type NodeOptions } from '../../src/index.ts';
+import { Ipc, type IpcMessage } from './ipc.ts';
 
 const options = JSON.parse(process.argv[2] ?? '') as NodeOptions;
 const realNow = Date.now.bind(Date);

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { WebSocket } from 'ws';
-import { noteOpening } from '../../src/host/readiness.js';
-import { type ClusterNode, type ConsoleOptions, createConsole, createNode, type NodeConsole } from '../../src/index.js';
-import { eventually } from './process-fixture.js';
+import { noteOpening } from '../../src/host/readiness.ts';
+import { type ClusterNode, type ConsoleOptions, createConsole, createNode, type NodeConsole } from '../../src/index.ts';
+import { eventually } from './process-fixture.ts';
 
 describe('the console over HTTP', () => {
   const nodes: ClusterNode[] = [];

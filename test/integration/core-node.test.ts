@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { operationsContract } from '../../src/host/operations-service/operations-contract.js';
-import { healthOf } from '../../src/host/node-health.js';
-import { createNode } from '../../src/index.js';
-import { createNode as createCoreNode } from '../../src/node/core.js';
+import { operationsContract } from '../../src/host/operations-service/operations-contract.ts';
+import { healthOf } from '../../src/host/node-health.ts';
+import { createNode } from '../../src/index.ts';
+import { createNode as createCoreNode } from '../../src/node/core.ts';
 
 describe('a node of the core entry point beside a full one', () => {
   it('shows its warnings in the status', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Programs } from './process-fixture.js';
+import { Programs } from './process-fixture.ts';
 
 describe('a node without a logger', function suite() {
   this.timeout(60_000);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { builtEntryUrl, createModuleFolder } from './built-package.js';
-import { drawLabel, eventually, type Program, Programs, rootFolder } from './process-fixture.js';
+import { builtEntryUrl, createModuleFolder } from './built-package.ts';
+import { drawLabel, eventually, type Program, Programs, rootFolder } from './process-fixture.ts';
 
 describe('the demo', function demo() {
   this.timeout(240_000);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { type ClusterNode, connectGuest, createNode, type NodeOptions } from '../../src/index.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { buildTimeoutMs } from './built-package.js';
-import { drawLabel, eventually, Programs } from './process-fixture.js';
+import { type ClusterNode, connectGuest, createNode, type NodeOptions } from '../../src/index.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { buildTimeoutMs } from './built-package.ts';
+import { drawLabel, eventually, Programs } from './process-fixture.ts';
 
 describe('the processes of a developer', function development() {
   this.timeout(buildTimeoutMs);

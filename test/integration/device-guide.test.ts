@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { withPatientJoin } from '../docs/run-snippets.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { drawLabel, type Program, Programs, rootFolder } from './process-fixture.js';
+import { withPatientJoin } from '../docs/run-snippets.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { drawLabel, type Program, Programs, rootFolder } from './process-fixture.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/devices.md', name);
 const readLines = (name: string): string[] => readBlock(name).split('\n');

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ClusterNode, createNode, type EventStream } from '../../src/index.js';
-import { drawLabel, type Program, Programs } from './process-fixture.js';
+import { type ClusterNode, createNode, type EventStream } from '../../src/index.ts';
+import { drawLabel, type Program, Programs } from './process-fixture.ts';
 
 const key = 'the key of the measured edge';
 const retentions = {
@@ -24,7 +24,7 @@ function hubCode({
   readonly data: string;
 }): string {
   return `
-import { createNode } from '../../src/index.js';
+import { createNode } from '../../src/index.ts';
 const hub = createNode(${JSON.stringify({ name: 'hub', label, port, seeds: [], data, accounts: { edge1: key } })});
 await hub.start();
 const streams = [];

@@ -12,12 +12,12 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { freePort } from '../../bench/harness/ports.js';
-import { initProject } from '../../src/cli/project/init-project.js';
-import { skipBecause, skipWithout } from '../servers/needs.js';
-import { buildTimeoutMs, builtCommand, createModuleFolder } from './built-package.js';
-import { drawLabel, eventually } from './process-fixture.js';
-import { OwnPorts } from './project/own-ports.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { initProject } from '../../src/cli/project/init-project.ts';
+import { skipBecause, skipWithout } from '../servers/needs.ts';
+import { buildTimeoutMs, builtCommand, createModuleFolder } from './built-package.ts';
+import { drawLabel, eventually } from './process-fixture.ts';
+import { OwnPorts } from './project/own-ports.ts';
 
 /** The limit for the size of a file, which stands in for a full disk. A shell counts it in blocks of 512 or 1,024 bytes. */
 const fileBlocksMax = 2 ** 18;

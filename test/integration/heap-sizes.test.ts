@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { builtCommand } from './built-package.js';
+import { builtCommand } from './built-package.ts';
 
 /**
  * For each of the given loads of the event loop, it allocates until two full collections have passed, and keeps the last 64 MB.

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../src/index.js';
+import { ClusterError } from '../../src/index.ts';
 
 /** One end of a channel between two processes of a test. */
 export interface IpcEnd {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { RecordCursor } from '../../src/io/storage/machine/record-cursor.js';
-import type { Log } from '../../src/io/storage/log.js';
-import { makeFolder, openRealFolder } from '../io/storage/real-folder.js';
-import type { Acknowledged } from './log-writer.js';
+import { RecordCursor } from '../../src/io/storage/machine/record-cursor.ts';
+import type { Log } from '../../src/io/storage/log.ts';
+import { makeFolder, openRealFolder } from '../io/storage/real-folder.ts';
+import type { Acknowledged } from './log-writer.ts';
 
 /** `SCALEBUS_KILLS=200 npx mocha test/integration/log-kill.test.ts` kills more often. */
 const kills = Number(process.env['SCALEBUS_KILLS'] ?? 3);

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock } from 'node:test';
-import { createProgram } from '../../src/cli/commands.js';
-import { terminalLogger } from '../../src/cli/terminal-logger.js';
-import { timeToText } from '../../src/base/date-text.js';
-import { auditOf } from '../../src/host/node-audit.js';
-import { createNode, JsonLogger } from '../../src/index.js';
-import { KeptTerminal } from '../cli/cli-fixture.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { Consoles } from './console/console-fixture.js';
-import { eventually } from './process-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { terminalLogger } from '../../src/cli/terminal-logger.ts';
+import { timeToText } from '../../src/base/date-text.ts';
+import { auditOf } from '../../src/host/node-audit.ts';
+import { createNode, JsonLogger } from '../../src/index.ts';
+import { KeptTerminal } from '../cli/cli-fixture.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { Consoles } from './console/console-fixture.ts';
+import { eventually } from './process-fixture.ts';
 
 describe('the log of a node', function suite() {
   this.timeout(120_000);

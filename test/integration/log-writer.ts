@@ -1,5 +1,5 @@
-import type { Log } from '../../src/io/storage/log.js';
-import { openRealFolder } from '../io/storage/real-folder.js';
+import type { Log } from '../../src/io/storage/log.ts';
+import { openRealFolder } from '../io/storage/real-folder.ts';
 
 /** What the process tells its parent: all records of a log before `next` are acknowledged. */
 export interface Acknowledged {

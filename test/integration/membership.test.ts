@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
-import { Crew, stallPlaces } from '../../bench/membership/crew.js';
-import { buildTimeoutMs, compileProgram, createModuleFolder } from './built-package.js';
+import { Crew, stallPlaces } from '../../bench/membership/crew.ts';
+import { buildTimeoutMs, compileProgram, createModuleFolder } from './built-package.ts';
 
 /** Short forms of `npm run bench -- membership stalls`, which measures the times. `stalls.test.ts` checks them on a simulated clock. */
 describe('nodes in separate processes', function processes() {

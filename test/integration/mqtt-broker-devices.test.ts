@@ -3,10 +3,10 @@ import { on } from 'node:events';
 import { connect } from 'node:net';
 import type { MqttClient } from 'mqtt';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { type LogFields, silentLogger } from '../../src/base/logger.js';
-import { loadProducts } from '../../src/index.js';
-import { eventually } from './process-fixture.js';
-import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
+import { type LogFields, silentLogger } from '../../src/base/logger.ts';
+import { loadProducts } from '../../src/index.ts';
+import { eventually } from './process-fixture.ts';
+import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.ts';
 
 /** Answers commands as a device does. Returns the topics of all that it gets. */
 function obey(device: MqttClient): string[] {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import { type ClusterNode, createMqttBroker, createNode, type MqttBrokerOptions } from '../../src/index.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { eventually } from './process-fixture.js';
+import { type ClusterNode, createMqttBroker, createNode, type MqttBrokerOptions } from '../../src/index.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { eventually } from './process-fixture.ts';
 
 describe('an MQTT broker over TCP', () => {
   const nodes: ClusterNode[] = [];

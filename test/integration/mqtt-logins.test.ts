@@ -8,13 +8,13 @@ import { mock } from 'node:test';
 import { hashSync } from 'bcryptjs';
 import { SignJWT } from 'jose';
 import type { MqttClient } from 'mqtt';
-import { must } from '../../src/base/assert.js';
-import { bytesToText } from '../../src/base/text.js';
-import { type BrokerAuthenticate, createMqttBroker } from '../../src/index.js';
-import { runBlock } from '../docs/run-block.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { eventually } from './process-fixture.js';
-import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
+import { must } from '../../src/base/assert.ts';
+import { bytesToText } from '../../src/base/text.ts';
+import { type BrokerAuthenticate, createMqttBroker } from '../../src/index.ts';
+import { runBlock } from '../docs/run-block.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { eventually } from './process-fixture.ts';
+import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.ts';
 
 const password = 'pässword';
 /** Written by mosquitto_passwd, with each of its two methods. */

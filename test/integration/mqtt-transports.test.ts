@@ -6,8 +6,8 @@ import { mock } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { generate } from 'mqtt-packet';
 import { WebSocket } from 'ws';
-import { eventually } from './process-fixture.js';
-import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
+import { eventually } from './process-fixture.ts';
+import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.ts';
 
 const pem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
 const identity = (name: string): { cert: string; key: string } => ({ cert: pem(name), key: pem(`${name}-key`) });

@@ -10,7 +10,7 @@
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { fileURLToPath } from 'node:url';
-import type { CrewReport, CrewSpec } from '../../bench/membership/crew.js';
+import type { CrewReport, CrewSpec } from '../../bench/membership/crew.ts';
 
 /** What the test tells this process. */
 export interface WireOrder {
@@ -74,7 +74,7 @@ function startNode(node: number): void {
     label: 'namespaces',
     joinTimeoutMs: 10_000,
   };
-  const program = [process.execPath, '--import', 'tsx', script, JSON.stringify(spec)];
+  const program = [process.execPath, script, JSON.stringify(spec)];
   const child = spawn('nsenter', [`--net=/run/netns/n${node}`, '--', ...program], {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { type CrewReport, presentKinds } from '../../bench/membership/crew.js';
-import type { HubReport, WireOrder } from './namespace-hub.js';
-import { eventually } from './process-fixture.js';
+import { type CrewReport, presentKinds } from '../../bench/membership/crew.ts';
+import type { HubReport, WireOrder } from './namespace-hub.ts';
+import { eventually } from './process-fixture.ts';
 
 const names = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const asUser = process.getuid?.() === 0 ? [] : ['--user', '--map-root-user'];
@@ -99,7 +99,7 @@ class Wire {
 
   constructor() {
     const hub = fileURLToPath(new URL('namespace-hub.ts', import.meta.url));
-    const program = [process.execPath, '--import', 'tsx', hub];
+    const program = [process.execPath, hub];
     this.#hub = spawn('unshare', [...unshare, ...program], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
     this.#hub.on('message', (report: HubReport) => this.#take(report));
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
 
 const run = promisify(execFile);
 
@@ -32,7 +32,7 @@ describe('a process that disallows code generation from strings', function forbi
     const definitions = Array.from({ length: encoder.definitionCount }, (_, index) =>
       Buffer.from(encoder.definition(index)).toString('hex'),
     );
-    const flags = ['--disallow-code-generation-from-strings', '--import', 'tsx', '--input-type=module', '-e', program];
+    const flags = ['--disallow-code-generation-from-strings', '--input-type=module', '-e', program];
     const env = { ...process.env, SENT: JSON.stringify({ definitions, values }) };
     const { stdout } = await run(process.execPath, flags, { env });
     const answer: { forbidden: boolean; taken: boolean; got: unknown; own: string[]; definitions: number } =

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { createNode } from '../../src/node/create-node.js';
-import { drawLabel, Programs } from './process-fixture.js';
+import { createNode } from '../../src/node/create-node.ts';
+import { drawLabel, Programs } from './process-fixture.ts';
 
 describe('the system clock', function suite() {
   this.timeout(60_000);
@@ -14,7 +14,7 @@ describe('the system clock', function suite() {
   it('does not keep a process alive for the timers of a node', async () => {
     const program = programs.run(
       'idle',
-      `import { NodeClock } from '../../src/io/nodejs/node-clock.js';
+      `import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
       const clock = new NodeClock();
       clock.setTimer(clock.now() + 3_600_000, () => console.log('fired'));`,
     );

@@ -5,11 +5,11 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { call, type ClusterNode, connectGuest, createNode, defineService, type Logger } from 'scalebus';
-import { must } from '../../src/base/assert.js';
-import { findAddress } from '../../src/base/address.js';
-import { healthOf } from '../../src/host/node-health.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { eventually } from './process-fixture.js';
+import { must } from '../../src/base/assert.ts';
+import { findAddress } from '../../src/base/address.ts';
+import { healthOf } from '../../src/host/node-health.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { eventually } from './process-fixture.ts';
 
 const hello = defineService('hello', { version: '1.0.0', methods: { say: call<string, string>() } });
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
-import { SeededRandom } from '../../src/base/random.js';
-import { call, createNode, defineService, type ClusterNode, type NodeOptions } from '../../src/index.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { drawLabel, type Program, Programs } from './process-fixture.js';
+import { SeededRandom } from '../../src/base/random.ts';
+import { call, createNode, defineService, type ClusterNode, type NodeOptions } from '../../src/index.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { drawLabel, type Program, Programs } from './process-fixture.ts';
 
 const echoService = defineService('echo', {
   version: '1.0.0',

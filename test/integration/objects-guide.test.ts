@@ -1,12 +1,12 @@
 /** The first example of the guide, with real processes. */
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { createProgram } from '../../src/cli/commands.js';
-import { KeptTerminal } from '../cli/cli-fixture.js';
-import { lineToPattern } from '../docs/run-snippets.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { eventually, Programs } from './process-fixture.js';
+import { createProgram } from '../../src/cli/commands.ts';
+import { KeptTerminal } from '../cli/cli-fixture.ts';
+import { lineToPattern } from '../docs/run-snippets.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { eventually, Programs } from './process-fixture.ts';
 
 const [code = '', first = '', printed = '', second = ''] = ['orders', 'pay', 'paid', 'pay-again'].map((name) =>
   readNamedBlock('docs/guide/objects.md', name),

@@ -2,16 +2,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { join } from 'node:path';
-import { builtCommand, builtEntryUrl } from './built-package.js';
+import { builtCommand, builtEntryUrl } from './built-package.ts';
 
 /** The repository, which a program must be inside of to find its packages. */
 export const rootFolder: string = fileURLToPath(new URL('../..', import.meta.url));
 
-/** The flags with which Node runs TypeScript of this checkout. */
-export const typescriptFlags: readonly string[] = [
-  '--import',
-  new URL('../../scripts/typescript.js', import.meta.url).href,
-];
+/** With these flags, a program in this checkout gets the source when it imports `scalebus`. */
+export const sourceFlags: readonly string[] = ['--conditions=scalebus-source'];
 
 /** How a program is started. */
 export interface ProgramOptions {
@@ -36,7 +33,7 @@ export class Program {
   constructor(name: string, args: readonly string[], options: ProgramOptions = {}) {
     this.#name = name;
     this.#isGroup = options.terminal === true;
-    const flags = args[0]?.endsWith('.ts') === true ? typescriptFlags : [];
+    const flags = args[0]?.endsWith('.ts') === true ? sourceFlags : [];
     const [command, words] = this.#isGroup ? ['sh', ['-c', ...args]] : [process.execPath, [...flags, ...args]];
     this.#child = spawn(command, words, {
       cwd: options.cwd ?? rootFolder,

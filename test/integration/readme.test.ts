@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readlinkSync } from 'node:fs';
-import { hasNamespaces } from '../../scripts/gates/run-command.js';
-import { findExamples, runExample } from '../docs/run-snippets.js';
-import { installedFolder, installTimeoutMs, type UserFolder } from '../package/user-folder.js';
-import { skipBecause } from '../servers/needs.js';
-import { rootFolder } from './process-fixture.js';
+import { hasNamespaces } from '../../scripts/gates/run-command.ts';
+import { findExamples, runExample } from '../docs/run-snippets.ts';
+import { installedFolder, installTimeoutMs, type UserFolder } from '../package/user-folder.ts';
+import { skipBecause } from '../servers/needs.ts';
+import { rootFolder } from './process-fixture.ts';
 
 describe('every example in the documentation', function examples() {
   this.timeout(installTimeoutMs);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import { readField } from '../../src/base/errors.js';
+import { readField } from '../../src/base/errors.ts';
 import {
   type ClusterNode,
   createMqttBroker,
@@ -10,8 +10,8 @@ import {
   type MqttBroker,
   type MqttBrokerOptions,
   type NodeOptions,
-} from '../../src/index.js';
-import { joinTimeoutMs } from '../patient-join.js';
+} from '../../src/index.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
 
 /** Brokers on real sockets, their clients and their files. Made inside `describe`, it ends them after each test. */
 export class RealBrokers {

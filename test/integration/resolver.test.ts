@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createSocket, type Socket } from 'node:dgram';
 import dns from 'node:dns';
 import { once } from 'node:events';
-import { NodeResolver } from '../../src/io/nodejs/node-resolver.js';
+import { NodeResolver } from '../../src/io/nodejs/node-resolver.ts';
 
 /** SRV records by name: port and target. An empty target is the root, ".". */
 const records: Readonly<Record<string, readonly (readonly [port: number, target: string])[]>> = {

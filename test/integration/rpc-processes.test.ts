@@ -1,7 +1,7 @@
 /** Calls between processes of their own: what only a real process shows. */
 import assert from 'node:assert/strict';
-import { call, ClusterError, createNode, defineService } from '../../src/index.js';
-import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
+import { call, ClusterError, createNode, defineService } from '../../src/index.ts';
+import { drawLabel, eventually, type Program, Programs } from './process-fixture.ts';
 
 const miB = 1_048_576;
 /**

@@ -1,11 +1,11 @@
 /** Calls between whole nodes over TCP: our engine at both ends, and rsocket-js 0.0.27 at one of them. */
-import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.js';
-import { type EngineName, resolveNodeOptions } from '../../src/node/options/node-options.js';
-import { checkRpc } from '../../src/testing/conformance/rpc.js';
-import type { RpcFixture } from '../../src/testing/conformance/rpc-fixture.js';
-import { startWholePair, type WholeNode } from '../cluster/rpc/whole-pair.js';
-import { realWaiter } from './link/link-waiter.js';
-import { drawLabel } from './process-fixture.js';
+import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.ts';
+import { type EngineName, resolveNodeOptions } from '../../src/node/options/node-options.ts';
+import { checkRpc } from '../../src/testing/conformance/rpc.ts';
+import type { RpcFixture } from '../../src/testing/conformance/rpc-fixture.ts';
+import { startWholePair, type WholeNode } from '../cluster/rpc/whole-pair.ts';
+import { realWaiter } from './link/link-waiter.ts';
+import { drawLabel } from './process-fixture.ts';
 
 describe('calls between full nodes over TCP', () => {
   const pairs: readonly (readonly [string, EngineName, EngineName])[] = [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { createNode } from '../../src/node/create-node.js';
-import { bytesOf } from '../../bench/payload.js';
-import { drawLabel } from './process-fixture.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { bytesOf } from '../../bench/payload.ts';
+import { drawLabel } from './process-fixture.ts';
 
 const echo = defineService('echo', {
   version: '1.0.0',

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import type { Connections } from '../../src/io/transport/connections.js';
-import type { Waiter } from '../../src/testing/conformance/suite.js';
+import type { Connections } from '../../src/io/transport/connections.ts';
+import type { Waiter } from '../../src/testing/conformance/suite.ts';
 
 /** Waits for real sockets. */
 export const realWaiter: Waiter = {

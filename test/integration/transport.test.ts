@@ -5,16 +5,16 @@ import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer, type SecureVersion } from 'node:tls';
-import { awaitDial } from '../../src/io/transport/socket-dial.js';
-import { TcpConnections } from '../../src/io/transport/tcp-connections.js';
-import { TlsConnections, type TlsConnectionsOptions } from '../../src/io/transport/tls-connections.js';
-import { UdpDatagrams } from '../../src/io/transport/udp-datagrams.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import type { Connection, ConnectionEnd, Connections } from '../../src/io/transport/connections.js';
-import { checkConnections } from '../../src/testing/conformance/connections.js';
-import { checkDatagrams } from '../../src/testing/conformance/datagrams.js';
-import { Opened, realWaiter, tlsFile } from './transport-fixture.js';
+import { awaitDial } from '../../src/io/transport/socket-dial.ts';
+import { TcpConnections } from '../../src/io/transport/tcp-connections.ts';
+import { TlsConnections, type TlsConnectionsOptions } from '../../src/io/transport/tls-connections.ts';
+import { UdpDatagrams } from '../../src/io/transport/udp-datagrams.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import type { Connection, ConnectionEnd, Connections } from '../../src/io/transport/connections.ts';
+import { checkConnections } from '../../src/testing/conformance/connections.ts';
+import { checkDatagrams } from '../../src/testing/conformance/datagrams.ts';
+import { Opened, realWaiter, tlsFile } from './transport-fixture.ts';
 
 const clock = new NodeClock();
 const runner = {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { networkInterfaces } from 'node:os';
-import { silentLogger } from '../../src/base/logger.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import type { DatagramSocket } from '../../src/io/transport/datagrams.js';
-import { UdpDatagrams } from '../../src/io/transport/udp-datagrams.js';
-import { Simulator } from '../../src/testing/simulator.js';
-import { realWaiter } from './transport-fixture.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import type { DatagramSocket } from '../../src/io/transport/datagrams.ts';
+import { UdpDatagrams } from '../../src/io/transport/udp-datagrams.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
+import { realWaiter } from './transport-fixture.ts';
 
 const hasIPv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
 const opened: DatagramSocket[] = [];

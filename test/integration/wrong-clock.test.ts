@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { joinTimeoutMs } from '../patient-join.js';
-import { Ipc, type IpcMessage } from './ipc.js';
-import { drawLabel, eventually, typescriptFlags } from './process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { Ipc, type IpcMessage } from './ipc.ts';
+import { drawLabel, eventually } from './process-fixture.ts';
 
 const yearMs = 365 * 86_400_000;
 
@@ -38,7 +38,7 @@ describe('a real process whose clock jumps by a year', function wrongClock() {
     const data = join(folder, name);
     const options = { name, host: `127.0.0.${number}`, port: 0, seeds, label, joinTimeoutMs, data };
     const child = fork(join(import.meta.dirname, 'clock-program.ts'), [JSON.stringify(options), String(offsetMs)], {
-      execArgv: [...typescriptFlags],
+      execArgv: [],
     });
     children.push(child);
     const ipc = new Ipc({

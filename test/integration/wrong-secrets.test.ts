@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import mqtt from 'mqtt';
 import { generate } from 'mqtt-packet';
-import { bytesToText } from '../../src/base/text.js';
-import { loadDevices } from '../../src/features/devices/api/directory.js';
-import { auditOf } from '../../src/host/node-audit.js';
+import { bytesToText } from '../../src/base/text.ts';
+import { loadDevices } from '../../src/features/devices/api/directory.ts';
+import { auditOf } from '../../src/host/node-audit.ts';
 import {
   type Authenticate,
   type ClusterNode,
@@ -14,7 +14,7 @@ import {
   createMqttGateway,
   createNode,
   startListener,
-} from '../../src/index.js';
+} from '../../src/index.ts';
 
 type LogIn = (password: string, username?: string) => Promise<boolean>;
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('a node that is added', () => {
   it('gets the events of running nodes whose seeds do not name it', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../src/base/errors.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { ClusterError } from '../../src/base/errors.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('runtime/assemble', () => {
   for (const exposeStacks of [false, true]) {

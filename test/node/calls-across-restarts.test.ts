@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { lastValueFrom } from 'rxjs';
-import { silentLogger } from '../../src/base/logger.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { call, ClusterError, type ClusterNode, defineService, type NodeOptions, stream } from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { call, ClusterError, type ClusterNode, defineService, type NodeOptions, stream } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const work = defineService('work', {
   version: '1.0.0',

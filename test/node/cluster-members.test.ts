@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { must } from '../../src/base/assert.js';
-import { createNode } from '../../src/node/create-node.js';
-import type { PartitionState } from '../../src/cluster/membership/api.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { must } from '../../src/base/assert.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import type { PartitionState } from '../../src/cluster/membership/api.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const names = ['n1', 'n2', 'n3', 'n4'];
 const echo = defineService('echo', { version: '1.0.0', methods: { echo: call<string, string>() } });

@@ -4,12 +4,12 @@ import * as fc from 'fast-check';
 import * as rx from 'rxjs';
 import { dateTimestampProvider } from 'rxjs/internal/scheduler/dateTimestampProvider';
 import { intervalProvider } from 'rxjs/internal/scheduler/intervalProvider';
-import type { Clock } from '../../src/base/clock.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { type BusEvent, call, channel, type ClusterNode, defineService, stream } from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { fuzzRuns } from '../fuzz-runs.js';
+import type { Clock } from '../../src/base/clock.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { type BusEvent, call, channel, type ClusterNode, defineService, stream } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { fuzzRuns } from '../fuzz-runs.ts';
 
 /** Its value names its user. */
 type Item = Pick<BusEvent, 'value'>;

@@ -3,11 +3,11 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { type Context, context, type ContextManager, propagation, ROOT_CONTEXT } from '@opentelemetry/api';
 import { defer, firstValueFrom, from, of } from 'rxjs';
-import { withoutSystemHeaders } from '../../src/cluster/access/system-names.js';
-import { metaHeader } from '../../src/cluster/rpc/context-meta.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { objectHeadersCapability } from '../../src/host/member-traits.js';
+import { withoutSystemHeaders } from '../../src/cluster/access/system-names.ts';
+import { metaHeader } from '../../src/cluster/rpc/context-meta.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { objectHeadersCapability } from '../../src/host/member-traits.ts';
 import {
   type BusEvent,
   cacheCalls,
@@ -20,8 +20,8 @@ import {
   type NodeOptions,
   stream,
   withOverflow,
-} from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+} from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const outer = defineService('outer', { version: '1.0.0', methods: { run: call<void, unknown>() } });
 const inner = defineService('inner', { version: '1.0.0', methods: { run: call<void, unknown>() } });

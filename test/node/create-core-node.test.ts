@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { hostOf } from '../../src/host/host-of.js';
-import { createNode as createFullNode } from '../../src/index.js';
-import { type CoreNodeOptions, createNode } from '../../src/node/core.js';
-import { coreFields } from '../../src/node/options/core-fields.js';
-import { nodeFields } from '../../src/node/options/node-fields.js';
-import { registry } from '../../src/state/registry/feature.js';
+import { hostOf } from '../../src/host/host-of.ts';
+import { createNode as createFullNode } from '../../src/index.ts';
+import { type CoreNodeOptions, createNode } from '../../src/node/core.ts';
+import { coreFields } from '../../src/node/options/core-fields.ts';
+import { nodeFields } from '../../src/node/options/node-fields.ts';
+import { registry } from '../../src/state/registry/feature.ts';
 
 const namesMainEntry = { code: 'invalid-options', message: /import createNode from 'scalebus'$/ };
 

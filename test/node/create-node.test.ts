@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { after } from '../../src/base/clock.js';
-import { ClusterError } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import { createNode } from '../../src/node/create-node.js';
-import type { MembersEvent } from '../../src/cluster/membership/members-stream.js';
-import { lan } from '../../src/cluster/membership/node-profiles.js';
-import type { Metrics } from '../../src/io/metrics/api.js';
-import { noMetrics } from '../../src/io/metrics/no-metrics.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { after } from '../../src/base/clock.ts';
+import { ClusterError } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import type { MembersEvent } from '../../src/cluster/membership/members-stream.ts';
+import { lan } from '../../src/cluster/membership/node-profiles.ts';
+import type { Metrics } from '../../src/io/metrics/api.ts';
+import { noMetrics } from '../../src/io/metrics/no-metrics.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const echoService = defineService('test.echo', {
   version: '1.0.0',

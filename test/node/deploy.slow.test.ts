@@ -3,10 +3,10 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type ClusterNode, createNode } from '../../src/index.js';
-import { drawVoterPort } from '../compatibility/plant.js';
-import { drawLabel, eventually, type Program, Programs } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
+import { type ClusterNode, createNode } from '../../src/index.ts';
+import { drawVoterPort } from '../compatibility/plant.ts';
+import { drawLabel, eventually, type Program, Programs, sourceFlags } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
 
 type Send = (id: string) => Promise<unknown>;
 
@@ -51,7 +51,11 @@ describe('a rolling restart of three processes under load', function () {
       LABEL: label,
       FOLDER: folder,
     };
-    const program = programs.runFile(name, ['test/node/deployed-program.ts'], env);
+    const program = programs.runFile(
+      name,
+      [...sourceFlags, '--import', './scripts/tests/nest-decorators.ts', 'test/node/deployed-program.ts'],
+      env,
+    );
     await program.until(/ready/, 0, 60_000);
     return program;
   }

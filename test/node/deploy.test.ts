@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../src/base/time/waiting.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { call, type ClusterNode, defineObject, defineService } from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { call, type ClusterNode, defineObject, defineService } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 type Send = (id: string) => Promise<unknown>;
 

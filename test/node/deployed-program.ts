@@ -4,7 +4,7 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { call, type ClusterNode, createNode, defineObject, defineService } from 'scalebus';
-import { joinTimeoutMs } from '../patient-join.js';
+import { joinTimeoutMs } from '../patient-join.ts';
 
 const { NAME: name = '', PORT, VOTERS = '', LABEL: label = '', FOLDER: folder = '', FRAMEWORK } = process.env;
 const lockFile = join(folder, 'lock');
@@ -16,7 +16,7 @@ const shop = defineService('shop', {
 const group = { name: 'shop', strategy: 'random' } as const;
 // Loading blocks the process for seconds on a busy machine. A node that had joined would hold up the copies and locks of all.
 if (FRAMEWORK === 'Fastify') await import('fastify');
-if (FRAMEWORK === 'NestJS') await Promise.all([import('../clients/nestjs/http-app.js'), import('scalebus/nestjs')]);
+if (FRAMEWORK === 'NestJS') await Promise.all([import('../clients/nestjs/http-app.ts'), import('scalebus/nestjs')]);
 const node: ClusterNode = createNode({
   name,
   label,
@@ -96,7 +96,7 @@ async function startFastify(): Promise<() => Promise<unknown>> {
 }
 
 async function startNest(): Promise<() => Promise<unknown>> {
-  const { startHttpApp } = await import('../clients/nestjs/http-app.js');
+  const { startHttpApp } = await import('../clients/nestjs/http-app.ts');
   const { Respond, ScalebusModule, Serve, Subscribe } = await import('scalebus/nestjs');
   @Serve(shop)
   class Shop {

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { concatMap, from, lastValueFrom } from 'rxjs';
-import { sleep } from '../../src/base/time/waiting.js';
-import { type ClusterNode, startRules } from '../../src/index.js';
-import type { Delivery } from '../../src/state/streams/api.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { type ClusterNode, startRules } from '../../src/index.ts';
+import type { Delivery } from '../../src/state/streams/api.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('draining the work outside of handlers', () => {
   let cluster: SimCluster;

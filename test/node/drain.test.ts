@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { firstValueFrom, from, lastValueFrom } from 'rxjs';
-import { oneWay, stream } from '../../src/cluster/rpc/contract.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { call, type ClusterNode, defineObject, defineService } from '../../src/index.js';
-import { streams } from '../../src/state/streams/feature.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { oneWay, stream } from '../../src/cluster/rpc/contract.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { call, type ClusterNode, defineObject, defineService } from '../../src/index.ts';
+import { streams } from '../../src/state/streams/feature.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 type Work = () => Promise<void>;
 

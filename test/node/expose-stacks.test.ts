@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { ClusterError } from '../../src/base/errors.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { ClusterError } from '../../src/base/errors.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const service = defineService('test.breaking', { version: '1.0.0', methods: { read: call<string, string>() } });
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { lan, local, type Profile, wan } from '../../src/cluster/membership/node-profiles.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { lan, local, type Profile, wan } from '../../src/cluster/membership/node-profiles.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 async function start(names: readonly string[], profile: Profile = lan(), seed = 1): Promise<SimCluster> {
   const cluster = new SimCluster(seed, names);

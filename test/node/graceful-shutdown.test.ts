@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { must } from '../../src/base/assert.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { SimTarget } from '../../src/testing/scenarios/bridges/sim-target.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import { nodeRunners, startRunner } from '../../src/features/rules/cluster/node-runners.js';
-import { yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { type ClusterNode, defineObject } from '../../src/index.js';
-import { registry as registryFeature } from '../../src/state/registry/feature.js';
-import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
+import { must } from '../../src/base/assert.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { SimTarget } from '../../src/testing/scenarios/bridges/sim-target.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { nodeRunners, startRunner } from '../../src/features/rules/cluster/node-runners.ts';
+import { yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { type ClusterNode, defineObject } from '../../src/index.ts';
+import { registry as registryFeature } from '../../src/state/registry/feature.ts';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 
 type Write = (id: number) => Promise<unknown>;
 

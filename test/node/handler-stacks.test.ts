@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { terminalLogger } from '../../src/cli/terminal-logger.js';
+import { terminalLogger } from '../../src/cli/terminal-logger.ts';
 import {
   call,
   ClusterError,
@@ -10,16 +10,16 @@ import {
   defineService,
   defineDeviceProtocol,
   JsonLogger,
-} from '../../src/index.js';
-import type { NodeOptions } from '../../src/index.js';
-import { oneWay, stream } from '../../src/cluster/rpc/contract.js';
-import { UserListeners } from '../../src/cluster/membership/user-listeners.js';
-import type { DeviceClient } from '../../src/features/devices/api/device.js';
-import { GuardedProtocol } from '../../src/features/devices/gateway/guarded-protocol.js';
-import { adaptLogger } from '../../src/io/nodejs/choose-logger.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { KeptTerminal } from '../cli/cli-fixture.js';
-import { runRuleText } from '../features/rules/cluster-rules.js';
+} from '../../src/index.ts';
+import type { NodeOptions } from '../../src/index.ts';
+import { oneWay, stream } from '../../src/cluster/rpc/contract.ts';
+import { UserListeners } from '../../src/cluster/membership/user-listeners.ts';
+import type { DeviceClient } from '../../src/features/devices/api/device.ts';
+import { GuardedProtocol } from '../../src/features/devices/gateway/guarded-protocol.ts';
+import { adaptLogger } from '../../src/io/nodejs/choose-logger.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { KeptTerminal } from '../cli/cli-fixture.ts';
+import { runRuleText } from '../features/rules/cluster-rules.ts';
 
 const shop = defineService('shop', {
   version: '1.0.0',

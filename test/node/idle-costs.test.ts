@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const plant = `

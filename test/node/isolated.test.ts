@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { actionServicesOf } from '../../src/features/rules/cluster/action-services.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { Plant, recordingKind } from '../state/resources/plant.js';
+import { actionServicesOf } from '../../src/features/rules/cluster/action-services.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { Plant, recordingKind } from '../state/resources/plant.ts';
 
 describe('a node with the option isolated', () => {
   it('starts no listener resource, but starts other resources', async () => {

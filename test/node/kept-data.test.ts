@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { must } from '../../src/base/assert.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { operationsContract } from '../../src/host/operations-service/operations-contract.js';
-import { findOpening } from '../../src/host/readiness.js';
-import { type SimDisk, healthyDisk } from '../../src/testing/sim-disk.js';
-import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
-import { Outage, timeToWork, startNodes } from './outages.js';
+import { must } from '../../src/base/assert.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { operationsContract } from '../../src/host/operations-service/operations-contract.ts';
+import { findOpening } from '../../src/host/readiness.ts';
+import { type SimDisk, healthyDisk } from '../../src/testing/sim-disk.ts';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
+import { Outage, timeToWork, startNodes } from './outages.ts';
 
 const three = ['a', 'b', 'c'];
 

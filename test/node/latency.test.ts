@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { MemoryRpc } from '../../src/testing/scenarios/rpc/memory-rpc.js';
-import { after, type Clock } from '../../src/base/clock.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { Simulator } from '../../src/testing/simulator.js';
-import { connect } from '../features/broker/cluster-fixture.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { MemoryRpc } from '../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { after, type Clock } from '../../src/base/clock.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
+import { connect } from '../features/broker/cluster-fixture.ts';
 
 /** The count and the whole milliseconds of the last series of a histogram. */
 function read(metrics: ProcessMetrics, name: string): readonly [count: number, sumMs: number] {

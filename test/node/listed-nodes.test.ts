@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { createNode } from '../../src/node/create-node.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const names = ['n1', 'n2', 'n3'];
 const nodes = names.map((name) => ({ name, address: `${name}:7700` }));

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../src/base/text.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import { createNode } from '../../src/node/create-node.js';
-import type { NodeStorage } from '../../src/io/storage/api.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { bytesToText, textToBytes } from '../../src/base/text.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import type { NodeStorage } from '../../src/io/storage/api.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('a node with a data directory', () => {
   it('keeps state and logs across a restart, a kill and a power failure', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { MemoryNetwork } from '../../src/io/transport/memory-network.js';
-import type { Connection } from '../../src/io/transport/connections.js';
-import { openNodePorts } from '../../src/node/node-ports.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { MemoryNetwork } from '../../src/io/transport/memory-network.ts';
+import type { Connection } from '../../src/io/transport/connections.ts';
+import { openNodePorts } from '../../src/node/node-ports.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 const host = '127.0.0.1';
 

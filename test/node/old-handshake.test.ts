@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../src/base/bytes.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { bytesToText } from '../../src/base/text.js';
-import type { StreamSink } from '../../src/cluster/link/api.js';
-import { introduce } from '../../src/cluster/link/hello-dialer.js';
-import { encodeHello, splitProof } from '../../src/cluster/link/hello-message.js';
-import { LinkHub } from '../../src/cluster/link/link-hub.js';
-import { resolveLinkOptions } from '../../src/cluster/link/link-options.js';
-import { ignoringSink } from '../../src/cluster/link/machine/ignoring-sink.js';
-import { helloByte } from '../../src/cluster/link/stream-kinds.js';
-import { noMetrics } from '../../src/io/metrics/no-metrics.js';
-import { NodeSecrets } from '../../src/io/nodejs/node-secrets.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { emptyBytes } from '../../src/base/bytes.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { bytesToText } from '../../src/base/text.ts';
+import type { StreamSink } from '../../src/cluster/link/api.ts';
+import { introduce } from '../../src/cluster/link/hello-dialer.ts';
+import { encodeHello, splitProof } from '../../src/cluster/link/hello-message.ts';
+import { LinkHub } from '../../src/cluster/link/link-hub.ts';
+import { resolveLinkOptions } from '../../src/cluster/link/link-options.ts';
+import { ignoringSink } from '../../src/cluster/link/machine/ignoring-sink.ts';
+import { helloByte } from '../../src/cluster/link/stream-kinds.ts';
+import { noMetrics } from '../../src/io/metrics/no-metrics.ts';
+import { NodeSecrets } from '../../src/io/nodejs/node-secrets.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const key = 'a key of more than thirty-two characters';
 

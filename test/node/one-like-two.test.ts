@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { concat, firstValueFrom, from, Observable, range, Subject, throwError, toArray } from 'rxjs';
-import { must } from '../../src/base/assert.js';
-import { after as later } from '../../src/base/clock.js';
-import { readField } from '../../src/base/errors.js';
-import type { ChannelInput } from '../../src/cluster/rpc/service-types.js';
+import { must } from '../../src/base/assert.ts';
+import { after as later } from '../../src/base/clock.ts';
+import { readField } from '../../src/base/errors.ts';
+import type { ChannelInput } from '../../src/cluster/rpc/service-types.ts';
 import {
   call,
   channel,
@@ -18,9 +18,9 @@ import {
   type ServiceClient,
   stream,
   withOverflow,
-} from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { Invoice, Order, plainOrder } from '../database-rows.js';
+} from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { Invoice, Order, plainOrder } from '../database-rows.ts';
 
 type Handler = (input: unknown) => unknown;
 type Handlers = Partial<Record<keyof typeof methods, (input: never) => unknown>>;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../src/base/logger.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { healthOf } from '../../src/host/node-health.js';
-import { SimFile } from '../../src/testing/sim-file.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
-import { CountedMetrics } from '../testing/counted-metrics.js';
-import { absences, isRemoved, Outage, profiles, startNodes, timeToWork, timeUntil, useAll } from './outages.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { healthOf } from '../../src/host/node-health.ts';
+import { SimFile } from '../../src/testing/sim-file.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { CountedMetrics } from '../testing/counted-metrics.ts';
+import { absences, isRemoved, Outage, profiles, startNodes, timeToWork, timeUntil, useAll } from './outages.ts';
 
 const three = ['a', 'b', 'c'];
 const five = [...three, 'd', 'e'];

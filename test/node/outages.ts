@@ -1,7 +1,7 @@
-import { call, defineService, lan, local, type NodeOptions } from '../../src/index.js';
-import { silentLogger } from '../../src/base/logger.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { call, defineService, lan, local, type NodeOptions } from '../../src/index.ts';
+import { silentLogger } from '../../src/base/logger.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** The profiles for which the times are promised. */
 export const profiles = { local: local(), lan: lan() };

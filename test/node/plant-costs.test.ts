@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { every } from '../../src/base/time/every.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { beatMs } from '../../src/state/sinks/beat.js';
-import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
+import { every } from '../../src/base/time/every.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { beatMs } from '../../src/state/sinks/beat.ts';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 /** That of the bench `plant`. */

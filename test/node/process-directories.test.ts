@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createNode } from '../../src/node/create-node.js';
-import { supervise } from '../../src/node/processes/supervise.js';
+import { createNode } from '../../src/node/create-node.ts';
+import { supervise } from '../../src/node/processes/supervise.ts';
 
 describe('a data directory, when the option processes is added or removed', () => {
   let root: string;

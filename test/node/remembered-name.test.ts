@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '../../src/base/logger.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import { createNode } from '../../src/node/create-node.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import { createNode } from '../../src/node/create-node.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
 
 describe('the node name in a data directory', () => {
   let root: string;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { singleAttempt } from '../../src/cluster/rpc/machine/retry-policy.js';
-import { notExecuted } from '../../src/cluster/rpc/not-executed.js';
-import { must } from '../../src/base/assert.js';
-import { ClusterError, type ErrorCode } from '../../src/base/errors.js';
-import { type Arrival, SimTarget } from '../../src/testing/scenarios/bridges/sim-target.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { durablePublisherOf } from '../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
-import { attachGuest } from './sim-guest.js';
+import { singleAttempt } from '../../src/cluster/rpc/machine/retry-policy.ts';
+import { notExecuted } from '../../src/cluster/rpc/not-executed.ts';
+import { must } from '../../src/base/assert.ts';
+import { ClusterError, type ErrorCode } from '../../src/base/errors.ts';
+import { type Arrival, SimTarget } from '../../src/testing/scenarios/bridges/sim-target.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { durablePublisherOf } from '../../src/state/sinks/api/durable-publisher-of.ts';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
+import { attachGuest } from './sim-guest.ts';
 
 const names = ['a', 'b', 'c'];
 const key = 'the key of the edge';

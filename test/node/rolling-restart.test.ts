@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { after } from '../../src/base/clock.js';
-import { ClusterError } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { after } from '../../src/base/clock.ts';
+import { ClusterError } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const worker = defineService('test.worker', {
   version: '1.0.0',

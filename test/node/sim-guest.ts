@@ -1,10 +1,10 @@
-import { silentLogger } from '../../src/base/logger.js';
-import { connectGuestIn, type GuestOptions } from '../../src/node/guests/connect-guest.js';
-import type { GuestNode } from '../../src/host/commands/guest-node.js';
-import { NodeCipher } from '../../src/io/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../src/io/nodejs/node-secrets.js';
-import { noMetrics } from '../../src/io/metrics/no-metrics.js';
-import type { SimCluster } from '../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { connectGuestIn, type GuestOptions } from '../../src/node/guests/connect-guest.ts';
+import type { GuestNode } from '../../src/host/commands/guest-node.ts';
+import { NodeCipher } from '../../src/io/nodejs/node-cipher.ts';
+import { NodeSecrets } from '../../src/io/nodejs/node-secrets.ts';
+import { noMetrics } from '../../src/io/metrics/no-metrics.ts';
+import type { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** Attaches a guest from a machine of its own. */
 export function attachGuest(

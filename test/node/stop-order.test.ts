@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../src/base/logger.js';
-import { sleep } from '../../src/base/time/waiting.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { call, type ClusterNode, defineService } from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { call, type ClusterNode, defineService } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const receipts = defineService('receipts', { version: '1.0.0', methods: { confirm: call<number, unknown>() } });
 

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../src/base/errors.js';
-import { expectedAtStop } from '../../src/base/expected-at-stop.js';
-import { createLogger } from '../../src/base/logger.js';
-import { every } from '../../src/base/time/every.js';
-import { createBrokerDevices } from '../../src/features/broker/devices/broker-devices.js';
-import type { StreamGap } from '../../src/state/streams/api.js';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
-import { MqttDevice } from '../comparison/mqtt-device.js';
-import { Site } from '../comparison/site.js';
+import { readField } from '../../src/base/errors.ts';
+import { expectedAtStop } from '../../src/base/expected-at-stop.ts';
+import { createLogger } from '../../src/base/logger.ts';
+import { every } from '../../src/base/time/every.ts';
+import { createBrokerDevices } from '../../src/features/broker/devices/broker-devices.ts';
+import type { StreamGap } from '../../src/state/streams/api.ts';
+import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
+import { MqttDevice } from '../comparison/mqtt-device.ts';
+import { Site } from '../comparison/site.ts';
 
 const names = ['a', 'b', 'c'];
 const plant = `

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../src/base/time/waiting.js';
-import { channel, type ClusterNode, defineService, stream } from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { sleep } from '../../src/base/time/waiting.ts';
+import { channel, type ClusterNode, defineService, stream } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 interface Plan {
   readonly count: number;

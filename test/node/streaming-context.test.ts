@@ -10,8 +10,8 @@ import {
   defineService,
   type NodeOptions,
   stream,
-} from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+} from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** What a handler has inherited. The time is in whole seconds, so that the delay of a link does not show. */
 interface Seen {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
-import { readField } from '../../src/base/errors.js';
-import { type LogFields, silentLogger } from '../../src/base/logger.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import type { BusEvent } from '../../src/cluster/bus/api.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { readField } from '../../src/base/errors.ts';
+import { type LogFields, silentLogger } from '../../src/base/logger.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import type { BusEvent } from '../../src/cluster/bus/api.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const report = '/device/boiler/b1/message/property/report';
 let cluster: SimCluster;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { firstValueFrom, from, take, toArray } from 'rxjs';
 import { z } from 'zod';
-import type { BrowserClient } from '../../src/clients/browser/index.js';
+import type { BrowserClient } from '../../src/clients/browser/index.ts';
 import {
   call,
   channel,
@@ -25,8 +25,8 @@ import {
   type ServiceHandlers,
   stream,
   type StreamGap,
-} from '../../src/index.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+} from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const input = z.object({ id: z.string().transform(Number), limit: z.number().default(10) });
 const output = z.object({ total: z.number().transform(String), isPaid: z.boolean().default(false) });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { RsocketLink } from '../../src/cluster/link/rsocket-link.js';
-import { hostOf } from '../../src/host/host-of.js';
-import type { Connection } from '../../src/io/transport/connections.js';
-import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { advertisesOwnSocket } from '../../src/node/watch-ended-members.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { RsocketLink } from '../../src/cluster/link/rsocket-link.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import type { Connection } from '../../src/io/transport/connections.ts';
+import type { NodeOptions } from '../../src/node/options/node-options.ts';
+import { advertisesOwnSocket } from '../../src/node/watch-ended-members.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const nodes = names.map((name) => ({ name, address: `${name}:7700` }));

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { findCommit } from '../../scripts/package/find-commit.js';
-import { rootFolder } from '../integration/process-fixture.js';
-import { findBrokenLinks } from '../docs/links.js';
-import { installedFolder, installTimeoutMs, packInto, type UserFolder } from './user-folder.js';
+import { findCommit } from '../../scripts/package/find-commit.ts';
+import { rootFolder } from '../integration/process-fixture.ts';
+import { findBrokenLinks } from '../docs/links.ts';
+import { installedFolder, installTimeoutMs, packInto, type UserFolder } from './user-folder.ts';
 
 describe('the tarball', function tarball() {
   this.timeout(installTimeoutMs);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { installedFolder, installTimeoutMs, UserFolder } from './user-folder.js';
+import { installedFolder, installTimeoutMs, UserFolder } from './user-folder.ts';
 
 const dataKey = 'the-data-key-of-all-nodes-in-this-test';
 const program = `import { call, type CoreNode, createNode, defineService } from 'scalebus/core';

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { eventually, type Program, rootFolder } from '../integration/process-fixture.js';
-import { OwnPorts } from '../integration/project/own-ports.js';
-import { skipBecause, skipWithout } from '../servers/needs.js';
-import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { eventually, type Program, rootFolder } from '../integration/process-fixture.ts';
+import { OwnPorts } from '../integration/project/own-ports.ts';
+import { skipBecause, skipWithout } from '../servers/needs.ts';
+import { installTimeoutMs, packInto, UserFolder } from './user-folder.ts';
 
 const tutorial = 'docs/tutorials/device-platform.md';
 const waitMs = 120_000;

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readNamedBlock } from '../docs/snippets.js';
-import { eventually, type Program } from '../integration/process-fixture.js';
-import { OwnPorts } from '../integration/project/own-ports.js';
-import { skipWithout } from '../servers/needs.js';
-import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { eventually, type Program } from '../integration/process-fixture.ts';
+import { OwnPorts } from '../integration/project/own-ports.ts';
+import { skipWithout } from '../servers/needs.ts';
+import { installTimeoutMs, packInto, UserFolder } from './user-folder.ts';
 
 const tutorial = 'docs/tutorials/existing-devices.md';
 const waitMs = 120_000;

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { withLabel, withPatientJoin } from '../docs/run-snippets.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { OwnPorts } from '../integration/project/own-ports.js';
-import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+import { withLabel, withPatientJoin } from '../docs/run-snippets.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
+import { OwnPorts } from '../integration/project/own-ports.ts';
+import { installTimeoutMs, packInto, UserFolder } from './user-folder.ts';
 
 const block = (name: string): string => readNamedBlock('README.md', name);
 const label = drawLabel();

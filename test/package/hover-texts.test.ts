@@ -1,10 +1,10 @@
 /** What an editor shows for the options of the installed package. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { describeField, listRows } from '../../scripts/option-tables.js';
-import { nodeFields } from '../../src/node/options/node-fields.js';
-import { describeOptions, openEditor } from './editor.js';
-import { installedFolder, installTimeoutMs } from './user-folder.js';
+import { describeField, listRows } from '../../scripts/option-tables.ts';
+import { nodeFields } from '../../src/node/options/node-fields.ts';
+import { describeOptions, openEditor } from './editor.ts';
+import { installedFolder, installTimeoutMs } from './user-folder.ts';
 
 /** The options of a node that declare a default, each with the text that the manual shows for it. */
 const defaults = listRows(nodeFields, '')

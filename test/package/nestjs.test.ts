@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readNamedBlock } from '../docs/snippets.js';
-import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { installTimeoutMs, packInto, UserFolder } from './user-folder.ts';
 
 const page = 'docs/guide/nestjs.md';
 const examples = ['module', 'declared', 'transport'];

@@ -1,9 +1,9 @@
 /** Examples that need libraries which this project does not have, or has in a newer version. */
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
-import { readNamedBlock } from '../docs/snippets.js';
-import { startMailServer } from '../features/rules/steps/outside-servers.js';
-import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { startMailServer } from '../features/rules/steps/outside-servers.ts';
+import { installTimeoutMs, packInto, UserFolder } from './user-folder.ts';
 
 describe('the package alongside other libraries', function libraries() {
   this.timeout(installTimeoutMs);

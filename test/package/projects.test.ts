@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readNamedBlock } from '../docs/snippets.js';
-import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { installedFolder, installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
+import { installedFolder, installTimeoutMs, packInto, UserFolder } from './user-folder.ts';
 
 const tools = join(rootFolder, 'node_modules/.bin');
 

@@ -1,7 +1,7 @@
 /** A smoke test of the packed package. */
 import assert from 'node:assert/strict';
-import { drawLabel } from '../integration/process-fixture.js';
-import { installedFolder, installTimeoutMs } from './user-folder.js';
+import { drawLabel } from '../integration/process-fixture.ts';
+import { installedFolder, installTimeoutMs } from './user-folder.ts';
 
 /** Two nodes with a key, a call, a data folder, a rule, and a login by a package that is only an ES module. */
 const program = (label: string): string => `

@@ -1,11 +1,11 @@
 /** The tutorial with the installed package: its files, its commands, and all that it says they print. */
 import assert from 'node:assert/strict';
-import { guestContract } from '../../src/node/guests/guest-contract.js';
-import { withLabel } from '../docs/run-snippets.js';
-import { findAllBlocks, readNamedBlock } from '../docs/snippets.js';
-import { drawLabel, type Program } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { installedFolder, installTimeoutMs, type UserFolder } from './user-folder.js';
+import { guestContract } from '../../src/node/guests/guest-contract.ts';
+import { withLabel } from '../docs/run-snippets.ts';
+import { findAllBlocks, readNamedBlock } from '../docs/snippets.ts';
+import { drawLabel, type Program } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { installedFolder, installTimeoutMs, type UserFolder } from './user-folder.ts';
 
 const page = 'docs/tutorials/services-and-events.md';
 const startTimeoutMs = 60_000;

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { drawLabel } from '../integration/process-fixture.js';
-import { installedFolder, installTimeoutMs, type UserFolder } from './user-folder.js';
+import { drawLabel } from '../integration/process-fixture.ts';
+import { installedFolder, installTimeoutMs, type UserFolder } from './user-folder.ts';
 
 const program = (load: string): string => `
 Error.stackTraceLimit = 50;

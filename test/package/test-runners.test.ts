@@ -1,8 +1,8 @@
 /** `scalebus/testing` in the test runners of users, and on each supported Node.js. */
 import assert from 'node:assert/strict';
-import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { installedFolder, installTimeoutMs, packInto, UserFolder } from './user-folder.js';
+import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { installedFolder, installTimeoutMs, packInto, UserFolder } from './user-folder.ts';
 
 type Format = 'mjs' | 'cjs';
 

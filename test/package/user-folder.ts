@@ -1,8 +1,8 @@
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { hasNamespaces, inNamespace, inNamespaceOf } from '../../scripts/gates/run-command.js';
-import { Program, rootFolder } from '../integration/process-fixture.js';
+import { hasNamespaces, inNamespace, inNamespaceOf } from '../../scripts/gates/run-command.ts';
+import { Program, rootFolder } from '../integration/process-fixture.ts';
 
 /** npm asks the registry only for what it does not have yet. */
 const env = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { firstNodes, type Installation } from './installation.js';
-import type { MachineName, Machines } from './machines.js';
+import { firstNodes, type Installation } from './installation.ts';
+import type { MachineName, Machines } from './machines.ts';
 
 const password = 'the password of Prometheus';
 

@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { IClientOptions, MqttClient } from 'mqtt';
-import { guideBlock, type MachineName, machineNames, Machines, type Version, waitMs } from './machines.js';
-import { connectPersistently, Meter } from './meter.js';
-import { OutsideServer } from './outside-server.js';
-import { findMissing, findReports, type Report } from './reports-checker.js';
+import { guideBlock, type MachineName, machineNames, Machines, type Version, waitMs } from './machines.ts';
+import { connectPersistently, Meter } from './meter.ts';
+import { OutsideServer } from './outside-server.ts';
+import { findMissing, findReports, type Report } from './reports-checker.ts';
 
 /** The nodes that the installation begins with. */
 export const firstNodes = ['a', 'b', 'c'] as const;

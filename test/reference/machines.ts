@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { mkdirSync, readFileSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { quote } from '../../scripts/gates/run-command.js';
-import { previousRelease } from '../compatibility/history.js';
-import { buildRelease } from '../compatibility/old-release.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { type Program, rootFolder } from '../integration/process-fixture.js';
-import { packInto, UserFolder } from '../package/user-folder.js';
+import { quote } from '../../scripts/gates/run-command.ts';
+import { previousRelease } from '../compatibility/history.ts';
+import { buildRelease } from '../compatibility/old-release.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { type Program, rootFolder } from '../integration/process-fixture.ts';
+import { packInto, UserFolder } from '../package/user-folder.ts';
 
 /** The machines 10.0.0.1 to 10.0.0.4 of the guide. The last one is a spare. */
 export const machineNames = ['a', 'b', 'c', 'd'] as const;

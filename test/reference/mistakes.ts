@@ -1,7 +1,7 @@
 /** Mistakes of an operator, as steps of production.test.ts. Each leaves the resources as it has found them. */
 import assert from 'node:assert/strict';
-import type { Installation } from './installation.js';
-import { findMissing, type Report } from './reports-checker.js';
+import type { Installation } from './installation.ts';
+import { findMissing, type Report } from './reports-checker.ts';
 
 const wait = '--wait --timeout 90s';
 

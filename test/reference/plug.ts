@@ -1,5 +1,5 @@
 import type { IClientOptions, MqttClient } from 'mqtt';
-import { connectPersistently } from './meter.js';
+import { connectPersistently } from './meter.ts';
 
 /** A Tasmota plug. It announces itself in a retained topic, which its will overwrites, and takes some seconds to reconnect. */
 export class Plug {

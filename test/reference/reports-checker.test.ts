@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findMissing, findReports } from './reports-checker.js';
+import { findMissing, findReports } from './reports-checker.ts';
 
 describe('the checker of acknowledged reports', () => {
   const [first, second] = [0, 1].map((n) => ({ id: 'm1', n }));

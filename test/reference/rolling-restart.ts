@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { quote } from '../../scripts/gates/run-command.js';
-import { readField } from '../../src/base/errors.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import type { Program } from '../integration/process-fixture.js';
-import { firstNodes, type Installation, password, untilNoFault } from './installation.js';
-import { LoadBalancer } from './load-balancer.js';
-import { type MachineName, type Machines, waitMs } from './machines.js';
-import { Plug } from './plug.js';
+import { quote } from '../../scripts/gates/run-command.ts';
+import { readField } from '../../src/base/errors.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import type { Program } from '../integration/process-fixture.ts';
+import { firstNodes, type Installation, password, untilNoFault } from './installation.ts';
+import { LoadBalancer } from './load-balancer.ts';
+import { type MachineName, type Machines, waitMs } from './machines.ts';
+import { Plug } from './plug.ts';
 
 const wait = '--wait --timeout 90s';
 

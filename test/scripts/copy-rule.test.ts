@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { copyRule } from '../../scripts/tidy/copy-rule.js';
-import { parseSource } from '../../scripts/tidy/source.js';
+import { copyRule } from '../../scripts/tidy/copy-rule.ts';
+import { parseSource } from '../../scripts/tidy/source.ts';
 
 describe('the rule against duplicated code', () => {
   it('finds a hand-written exponential backoff', () => {

@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { findCommit } from '../../scripts/package/find-commit.js';
+import { findCommit } from '../../scripts/package/find-commit.ts';
 
 const script = 'scripts/package/find-commit.ts';
 

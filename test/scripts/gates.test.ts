@@ -4,14 +4,14 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { chooseGates, type Stage } from '../../scripts/gates/gate.js';
-import { listInstalls } from '../../scripts/gates/installs.js';
-import { listCiStages, listLongStages } from '../../scripts/gates/list.js';
-import { Progress } from '../../scripts/gates/progress.js';
-import { describeTimes } from '../../scripts/gates/times.js';
-import { findBaseOfChange, listChangedFiles } from '../../scripts/tests/changed-files.js';
-import { filesOfSet, listTestFiles, type TestSet, testSets } from '../../scripts/tests/sets.js';
-import { readNamedBlock } from '../docs/snippets.js';
+import { chooseGates, type Stage } from '../../scripts/gates/gate.ts';
+import { listInstalls } from '../../scripts/gates/installs.ts';
+import { listCiStages, listLongStages } from '../../scripts/gates/list.ts';
+import { Progress } from '../../scripts/gates/progress.ts';
+import { describeTimes } from '../../scripts/gates/times.ts';
+import { findBaseOfChange, listChangedFiles } from '../../scripts/tests/changed-files.ts';
+import { filesOfSet, listTestFiles, type TestSet, testSets } from '../../scripts/tests/sets.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
 
 const namesOf = (stages: readonly Stage[]): string[] => stages.flatMap(({ gates }) => gates.map(({ name }) => name));
 const serversOf = (...changed: string[]): string[] =>

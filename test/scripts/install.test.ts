@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { chmodSync, symlinkSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
-import { UserFolder } from '../package/user-folder.js';
+import { UserFolder } from '../package/user-folder.ts';
 
 describe('the step before npm start and npm test', () => {
   let folder: UserFolder;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
-import { mochaCommand } from '../../scripts/tests/mocha-command.js';
-import { filesOfSet } from '../../scripts/tests/sets.js';
+import { mochaCommand } from '../../scripts/tests/mocha-command.ts';
+import { filesOfSet } from '../../scripts/tests/sets.ts';
 
 const { lookupFiles } = createRequire(import.meta.url)('mocha/lib/cli/lookup-files.js') as {
   lookupFiles: (pattern: string, extensions: readonly string[]) => string | string[];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Metafile } from 'esbuild';
-import { nameChunks } from '../../scripts/package/name-chunks.js';
+import { nameChunks } from '../../scripts/package/name-chunks.ts';
 
 type Output = Metafile['outputs'][string];
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { build } from 'esbuild';
-import { nestjsEntries } from '../../scripts/package/nestjs-entries.js';
-import * as scalebus from '../../src/index.js';
+import { nestjsEntries } from '../../scripts/package/nestjs-entries.ts';
+import * as scalebus from '../../src/index.ts';
 
 describe('the NestJS entries of the package', () => {
   // They are the only entries that import another one by its name, which neither the compiler nor the bundler checks.

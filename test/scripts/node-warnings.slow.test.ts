@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { UserFolder } from '../package/user-folder.js';
+import { UserFolder } from '../package/user-folder.ts';
 
 const tests = `
 const warn = (text) => process.stderr.write('scalebus a: warning ' + text + '\\n');

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { pruneDeclarations } from '../../scripts/package/prune-declarations.js';
+import { pruneDeclarations } from '../../scripts/package/prune-declarations.ts';
 
 describe('the pruning of declarations', () => {
   it('keeps what is reachable from a public export, with its comments, and nothing else', () => {
     const files: Record<string, string> = {
-      index: "export { open as start } from './a/open.js';",
+      index: "export { open as start } from './a/open.ts';",
       'a/open': [
-        "import type { Other, Port as Door } from '../port.js';",
-        "import type { Inner } from './inner.js';",
+        "import type { Other, Port as Door } from '../port.ts';",
+        "import type { Inner } from './inner.ts';",
         'declare const mark: unique symbol;',
         '/** Opens. */',
-        "export declare function open(Inner: Door): { [mark]: import('../port.js').Kinds.Tcp };",
+        "export declare function open(Inner: Door): { [mark]: import('../port.ts').Kinds.Tcp };",
         'export declare function open(): void;',
         'export declare function close(inner: Inner, other: Other): void;',
       ].join('\n'),
@@ -20,7 +20,7 @@ describe('the pruning of declarations', () => {
     assert.deepEqual(Object.fromEntries(pruned), {
       index: `${files['index']}\nexport {};\n`,
       'a/open': [
-        "import type { Port as Door } from '../port.js';",
+        "import type { Port as Door } from '../port.ts';",
         ...(files['a/open']?.split('\n').slice(2, -1) ?? []),
         'export {};\n',
       ].join('\n'),
@@ -29,6 +29,6 @@ describe('the pruning of declarations', () => {
   });
 
   it('rejects an import whose names it cannot resolve', () => {
-    assert.throws(() => pruneDeclarations(['index'], () => "export * from './a.js';"), /give names in braces/);
+    assert.throws(() => pruneDeclarations(['index'], () => "export * from './a.ts';"), /give names in braces/);
   });
 });

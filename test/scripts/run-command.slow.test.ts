@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { runCommand, sumTimes, withTimes } from '../../scripts/gates/run-command.js';
+import { runCommand, sumTimes, withTimes } from '../../scripts/gates/run-command.ts';
 
 describe('the CPU time of a gate', () => {
   it('is the sum of the shell and its children', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Gate, Need } from '../../scripts/gates/gate.js';
-import { mayStart, runStages } from '../../scripts/gates/schedule.js';
+import type { Gate, Need } from '../../scripts/gates/gate.ts';
+import { mayStart, runStages } from '../../scripts/gates/schedule.ts';
 
 const gate = (needs: Need): Gate => ({ name: needs, command: '', needs, limitSeconds: 1 });
 const machine = { cores: 2, hasNamespaces: true };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { findUnitTests, isServerTestAffected } from '../../scripts/tests/affected.js';
-import { filesOfSet, listTestFiles, mediumFiles, setOfFile, testSets } from '../../scripts/tests/sets.js';
+import { findUnitTests, isServerTestAffected } from '../../scripts/tests/affected.ts';
+import { filesOfSet, listTestFiles, mediumFiles, setOfFile, testSets } from '../../scripts/tests/sets.ts';
 
 describe('the test sets', () => {
   it('cover every test file', () => {

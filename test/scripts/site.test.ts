@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { entryPoints } from '../../scripts/api-surface.js';
-import { apiToPages } from '../../scripts/site/api-pages.js';
-import { readApi } from '../../scripts/site/api.js';
-import { contentsToLlmsText, findUnsearchedPages, readContents } from '../../scripts/site/contents.js';
-import { findDeadLinks } from '../../scripts/site/dead-links.js';
-import { markdown } from '../../scripts/site/markdown.js';
-import { collectPages } from '../../scripts/site/pages.js';
-import { miniSearch } from '../../scripts/site/search.js';
-import { linksOf } from '../docs/links.js';
+import { entryPoints } from '../../scripts/api-surface.ts';
+import { apiToPages } from '../../scripts/site/api-pages.ts';
+import { readApi } from '../../scripts/site/api.ts';
+import { contentsToLlmsText, findUnsearchedPages, readContents } from '../../scripts/site/contents.ts';
+import { findDeadLinks } from '../../scripts/site/dead-links.ts';
+import { markdown } from '../../scripts/site/markdown.ts';
+import { collectPages } from '../../scripts/site/pages.ts';
+import { miniSearch } from '../../scripts/site/search.ts';
+import { linksOf } from '../docs/links.ts';
 
 describe('the site', () => {
   let folder: string;

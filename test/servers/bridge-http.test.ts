@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import * as fc from 'fast-check';
-import { freePort } from '../../bench/harness/ports.js';
-import { EndRig, guideFile, guideTable, startMs } from '../features/bridges/connectors/connector-rig.js';
-import { clickHouse, startClickHouse, startInflux } from './bridge-databases/http-databases.js';
-import { skipBecause, skipWithout } from './needs.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { EndRig, guideFile, guideTable, startMs } from '../features/bridges/connectors/connector-rig.ts';
+import { clickHouse, startClickHouse, startInflux } from './bridge-databases/http-databases.ts';
+import { skipBecause, skipWithout } from './needs.ts';
 
 async function post(url: string, body: string | URLSearchParams): Promise<string> {
   const response = await fetch(url, { method: 'POST', body });

@@ -5,19 +5,19 @@ import { pipeline } from 'node:stream';
 import { createServer } from 'node:tls';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
-import { freePort } from '../../bench/harness/ports.js';
-import { checkBridgeEnd } from '../../src/testing/index.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { checkBridgeEnd } from '../../src/testing/index.ts';
 import {
   assertExactlyOnce,
   EndRig,
   guideFile,
   readTls,
   tlsFiles,
-} from '../features/bridges/connectors/connector-rig.js';
-import { checkContract } from '../features/bridges/contract/contract.js';
-import { eventually } from '../integration/process-fixture.js';
-import { skipWithout } from './needs.js';
-import { startServer } from './small-server.js';
+} from '../features/bridges/connectors/connector-rig.ts';
+import { checkContract } from '../features/bridges/contract/contract.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { skipWithout } from './needs.ts';
+import { startServer } from './small-server.ts';
 
 describe('a bridge to a real JetStream', () => {
   const rig = new EndRig();

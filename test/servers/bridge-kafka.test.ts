@@ -3,24 +3,24 @@ import { createPrivateKey } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
-import { quickJava } from '../../bench/harness/java-flags.js';
-import { buildJava, startJava } from '../../bench/harness/java.js';
-import type { LineProcess } from '../../bench/harness/line-process.js';
-import { createKafkaTopic, kafkaClientOptions, startKafka, withKafkaAdmin } from '../../bench/harness/kafka-server.js';
-import { freePort } from '../../bench/harness/ports.js';
-import type { StoreServer } from '../../bench/harness/store-servers.js';
-import { checkBridgeEnd } from '../../src/testing/index.js';
+import { quickJava } from '../../bench/harness/java-flags.ts';
+import { buildJava, startJava } from '../../bench/harness/java.ts';
+import type { LineProcess } from '../../bench/harness/line-process.ts';
+import { createKafkaTopic, kafkaClientOptions, startKafka, withKafkaAdmin } from '../../bench/harness/kafka-server.ts';
+import { freePort } from '../../bench/harness/ports.ts';
+import type { StoreServer } from '../../bench/harness/store-servers.ts';
+import { checkBridgeEnd } from '../../src/testing/index.ts';
 import {
   assertExactlyOnce,
   EndRig,
   guideFile,
   readTls,
   tlsFiles,
-} from '../features/bridges/connectors/connector-rig.js';
-import { checkContract } from '../features/bridges/contract/contract.js';
-import { eventually, rootFolder, typescriptFlags } from '../integration/process-fixture.js';
-import { UserFolder } from '../package/user-folder.js';
-import { skipBecause } from './needs.js';
+} from '../features/bridges/connectors/connector-rig.ts';
+import { checkContract } from '../features/bridges/contract/contract.ts';
+import { eventually, rootFolder } from '../integration/process-fixture.ts';
+import { UserFolder } from '../package/user-folder.ts';
+import { skipBecause } from './needs.ts';
 
 /** Makes a program use the client that is installed beside it. */
 const useOtherClient = `
@@ -39,7 +39,7 @@ registerHooks({
 
 /** Runs a bridge of this checkout, for one record each way. */
 const exchangeProgram = (fields: object): string => `
-const { createNode } = await import('scalebus');
+const { createNode } = await import('${import.meta.resolve('../../src/index.ts')}');
 const node = createNode({ port: 0, seeds: [], data: 'data' });
 await node.start();
 const got = new Promise((resolve) => node.bus.subscribe('/in', ({ value }) => resolve(value)));
@@ -264,7 +264,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     const fields = { ...forwardTo(out), ...readFrom(source), compression: 'snappy', ack: 'delivered' };
     folder.write('run.mjs', useOtherClient + exchangeProgram(fields));
     await put(source, ['from outside']);
-    const printed = await folder.type(`node ${typescriptFlags.join(' ')} run.mjs`);
+    const printed = await folder.type('node run.mjs');
     assert.match(printed, /^client 1\.35\./m);
     assert.match(printed, /^got from outside$/m);
     assert.equal((await read(out))[0]?.value, 2);
@@ -276,9 +276,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     const [out, source] = [await newTopic(2), await newTopic(2)];
     folder.write('run.mts', exchangeProgram({ ...forwardTo(out), ...readFrom(source), ack: 'delivered' }));
     await put(source, ['from outside']);
-    const printed = await folder.type(
-      `${rootFolder}/node_modules/.bin/tsx --tsconfig ${rootFolder}/tsconfig.json run.mts 2>&1`,
-    );
+    const printed = await folder.type(`${rootFolder}/node_modules/.bin/tsx run.mts 2>&1`);
     assert.match(printed, /^got from outside$/m);
     assert.doesNotMatch(printed, /Warning.*kafka/);
     assert.equal((await read(out))[0]?.value, 2);

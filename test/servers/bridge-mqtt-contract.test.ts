@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { connect, connectAsync, type IClientOptions } from 'mqtt';
-import { startMosquitto } from '../../bench/harness/mosquitto.js';
-import { freePort } from '../../bench/harness/ports.js';
-import { checkContract, type Place } from '../features/bridges/contract/contract.js';
-import { EndRig } from '../features/bridges/connectors/connector-rig.js';
-import { eventually } from '../integration/process-fixture.js';
-import { skipWithout } from './needs.js';
+import { startMosquitto } from '../../bench/harness/mosquitto.ts';
+import { freePort } from '../../bench/harness/ports.ts';
+import { checkContract, type Place } from '../features/bridges/contract/contract.ts';
+import { EndRig } from '../features/bridges/connectors/connector-rig.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { skipWithout } from './needs.ts';
 
 const common: IClientOptions = { protocolVersion: 5, reconnectPeriod: 0 };
 

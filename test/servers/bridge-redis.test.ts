@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { createClient } from '@redis/client';
-import { freePort } from '../../bench/harness/ports.js';
-import { checkBridgeEnd } from '../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/connectors/connector-rig.js';
-import { checkContract } from '../features/bridges/contract/contract.js';
-import { eventually } from '../integration/process-fixture.js';
-import { skipWithout } from './needs.js';
-import { startServer } from './small-server.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { checkBridgeEnd } from '../../src/testing/index.ts';
+import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/connectors/connector-rig.ts';
+import { checkContract } from '../features/bridges/contract/contract.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { skipWithout } from './needs.ts';
+import { startServer } from './small-server.ts';
 
 describe('a bridge to a real Redis', () => {
   const rig = new EndRig();

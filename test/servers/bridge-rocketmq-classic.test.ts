@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { checkBridgeEnd } from '../../src/testing/index.js';
-import { checkContract } from '../features/bridges/contract/contract.js';
-import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/connectors/connector-rig.js';
-import { eventually } from '../integration/process-fixture.js';
-import { skipBecause } from './needs.js';
-import { buildStandIn, StandIn } from './rocketmq/stand-in.js';
+import { checkBridgeEnd } from '../../src/testing/index.ts';
+import { checkContract } from '../features/bridges/contract/contract.ts';
+import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/connectors/connector-rig.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { skipBecause } from './needs.ts';
+import { buildStandIn, StandIn } from './rocketmq/stand-in.ts';
 
 describe("a bridge to RocketMQ's classic protocol, with Apache's network layer and store", function classicBridge() {
   this.timeout(600_000);

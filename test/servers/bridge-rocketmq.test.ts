@@ -5,9 +5,9 @@
 import { exec } from 'node:child_process';
 import { promisify } from 'node:util';
 import { SimpleConsumer } from 'rocketmq-client-nodejs';
-import { silentLogger } from '../../src/base/logger.js';
-import { assertExactlyOnce, EndRig } from '../features/bridges/connectors/connector-rig.js';
-import { skipBecause } from './needs.js';
+import { silentLogger } from '../../src/base/logger.ts';
+import { assertExactlyOnce, EndRig } from '../features/bridges/connectors/connector-rig.ts';
+import { skipBecause } from './needs.ts';
 
 describe('a bridge to a real RocketMQ', function rocketmqBridge() {
   this.timeout(900_000);

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { chownSync, statSync, writeFileSync } from 'node:fs';
 import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
-import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
-import { checkBridgeEnd } from '../../src/testing/index.js';
+import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.ts';
+import { checkBridgeEnd } from '../../src/testing/index.ts';
 import {
   EndRig,
   guideFile,
@@ -11,9 +11,9 @@ import {
   readTls,
   startMs,
   tlsFiles,
-} from '../features/bridges/connectors/connector-rig.js';
-import { eventually } from '../integration/process-fixture.js';
-import { skipBecause } from './needs.js';
+} from '../features/bridges/connectors/connector-rig.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { skipBecause } from './needs.ts';
 
 for (const [type, database] of [
   ['postgresql', 'postgres'],

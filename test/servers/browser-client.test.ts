@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { chromium } from 'playwright-core';
-import { createConsole, createNode } from '../../src/index.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { skipWithout } from './needs.js';
+import { createConsole, createNode } from '../../src/index.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { skipWithout } from './needs.ts';
 
 describe('scalebus/browser in Chromium', () => {
   it('runs the page of the guide, and is small', async function run() {

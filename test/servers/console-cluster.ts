@@ -5,9 +5,9 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
-import { type ClusterNode, createConsole, createNode } from '../../src/index.js';
-import { type Program, Programs } from '../integration/process-fixture.js';
-import { joinTimeoutMs } from '../patient-join.js';
+import { type ClusterNode, createConsole, createNode } from '../../src/index.ts';
+import { type Program, Programs } from '../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
 
 export const password = 'a password for the test';
 

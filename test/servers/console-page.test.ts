@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import type { Page } from 'playwright-core';
-import { healthOf } from '../../src/host/node-health.js';
-import { eventually } from '../integration/process-fixture.js';
-import { type ConsoleCluster, password, startConsoleCluster } from './console-cluster.js';
-import { type ConsoleTab, openConsoleTab } from './console/console-tab.js';
-import { skipWithout } from './needs.js';
+import { healthOf } from '../../src/host/node-health.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { type ConsoleCluster, password, startConsoleCluster } from './console-cluster.ts';
+import { type ConsoleTab, openConsoleTab } from './console/console-tab.ts';
+import { skipWithout } from './needs.ts';
 
 describe('the console page in Chromium', function inChromium() {
   this.timeout(240_000);

@@ -4,9 +4,9 @@ import { chmodSync, chownSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePort } from '../../bench/harness/ports.js';
-import { StoreServer } from '../../bench/harness/store-servers.js';
-import { tlsFile } from '../integration/transport-fixture.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { StoreServer } from '../../bench/harness/store-servers.ts';
+import { tlsFile } from '../integration/transport-fixture.ts';
 
 /** Debian's `mysqld` is MariaDB, which has another login method. So only this variable names a MySQL. */
 export const mysqld = process.env['MYSQLD'];

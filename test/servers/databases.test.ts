@@ -3,15 +3,15 @@ import { execFileSync } from 'node:child_process';
 import { Socket } from 'node:net';
 import mysql from 'mysql2/promise';
 import { Client } from 'pg';
-import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
-import { must } from '../../src/base/assert.js';
-import { type ClusterNode, createNode, type RegistryOptions } from '../../src/index.js';
-import { readDatabaseUrl } from '../../src/io/sql/database-url.js';
-import { loadPostgresql } from '../../src/state/registry/external/sql/dialects.js';
-import { eventually } from '../integration/process-fixture.js';
-import { codeOf, RealBrokers } from '../integration/real-brokers.js';
-import { mysqld, pgbouncer, startMysql, startPgbouncer } from './database-servers.js';
-import { skipBecause, skipWithout } from './needs.js';
+import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.ts';
+import { must } from '../../src/base/assert.ts';
+import { type ClusterNode, createNode, type RegistryOptions } from '../../src/index.ts';
+import { readDatabaseUrl } from '../../src/io/sql/database-url.ts';
+import { loadPostgresql } from '../../src/state/registry/external/sql/dialects.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { codeOf, RealBrokers } from '../integration/real-brokers.ts';
+import { mysqld, pgbouncer, startMysql, startPgbouncer } from './database-servers.ts';
+import { skipBecause, skipWithout } from './needs.ts';
 
 type Ask = (sql: string) => Promise<unknown[]>;
 

@@ -11,9 +11,9 @@ import type { IContainer } from 'kubernetes-models/v1/Container';
 import { Secret } from 'kubernetes-models/v1/Secret';
 import { Service } from 'kubernetes-models/v1/Service';
 import { parse } from 'yaml';
-import { resolveNodeConfig } from '../../src/cli/node-config.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { RealBrokers } from '../integration/real-brokers.js';
+import { resolveNodeConfig } from '../../src/cli/node-config.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { RealBrokers } from '../integration/real-brokers.ts';
 import {
   helm,
   imageFlag,
@@ -22,8 +22,8 @@ import {
   readData,
   renderChart,
   textToManifests,
-} from './deployment/manifests.js';
-import { skipWithout } from './needs.js';
+} from './deployment/manifests.ts';
+import { skipWithout } from './needs.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 const run = (program: string, ...words: readonly string[]): string =>

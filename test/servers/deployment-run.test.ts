@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import type { MqttClient } from 'mqtt';
 import { parse } from 'yaml';
-import { hasNamespaces, quote } from '../../scripts/gates/run-command.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { eventually } from '../integration/process-fixture.js';
-import { codeOf, RealBrokers } from '../integration/real-brokers.js';
-import { UserFolder } from '../package/user-folder.js';
-import { buildImage, type Image } from './deployment/image.js';
+import { hasNamespaces, quote } from '../../scripts/gates/run-command.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { codeOf, RealBrokers } from '../integration/real-brokers.ts';
+import { UserFolder } from '../package/user-folder.ts';
+import { buildImage, type Image } from './deployment/image.ts';
 import {
   createData,
   helm,
@@ -19,10 +19,10 @@ import {
   readData,
   renderChart,
   textToManifests,
-} from './deployment/manifests.js';
-import { Pods } from './deployment/pods.js';
-import { type Container, password, passwordFile, Site } from './deployment/site.js';
-import { skipBecause, skipWithout } from './needs.js';
+} from './deployment/manifests.ts';
+import { Pods } from './deployment/pods.ts';
+import { type Container, password, passwordFile, Site } from './deployment/site.ts';
+import { skipBecause, skipWithout } from './needs.ts';
 
 interface ComposeFile {
   readonly secrets: Record<string, { readonly file: string }>;

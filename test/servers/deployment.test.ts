@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { readMetrics } from '../../scripts/monitoring.js';
-import { bytesToText } from '../../src/base/text.js';
-import { mergeMetricLines, readMetricLines } from '../../src/io/metrics/metrics-page.js';
-import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
-import { RealBrokers } from '../integration/real-brokers.js';
-import { skipWithout } from './needs.js';
-import { RpcMetrics } from '../../src/cluster/rpc/rpc-metrics.js';
+import { readMetrics } from '../../scripts/monitoring.ts';
+import { bytesToText } from '../../src/base/text.ts';
+import { mergeMetricLines, readMetricLines } from '../../src/io/metrics/metrics-page.ts';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
+import { RealBrokers } from '../integration/real-brokers.ts';
+import { skipWithout } from './needs.ts';
+import { RpcMetrics } from '../../src/cluster/rpc/rpc-metrics.ts';
 
 function run(program: string, ...words: readonly string[]): string {
   const env = { ...process.env, SCALEBUS_KEY: 'key', SCALEBUS_DATA_KEY: 'key', ADMIN_PASSWORD: 'password' };

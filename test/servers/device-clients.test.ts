@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../../bench/harness/clock.js';
-import { freePort } from '../../bench/harness/ports.js';
-import { readField } from '../../src/base/errors.js';
-import { type ClusterNode, createNode, startListener } from '../../src/index.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { rootFolder } from '../integration/process-fixture.js';
-import { replyTo } from '../features/devices/network/listeners/site.js';
-import { skipWithout } from './needs.js';
-import { ShellJobs } from './shell-jobs.js';
+import { until } from '../../bench/harness/clock.ts';
+import { freePort } from '../../bench/harness/ports.ts';
+import { readField } from '../../src/base/errors.ts';
+import { type ClusterNode, createNode, startListener } from '../../src/index.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { rootFolder } from '../integration/process-fixture.ts';
+import { replyTo } from '../features/devices/network/listeners/site.ts';
+import { skipWithout } from './needs.ts';
+import { ShellJobs } from './shell-jobs.ts';
 
 const guideLines = (program: string, address: string): string[] =>
   ['http', 'coap', 'dtls']

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../../bench/harness/clock.js';
-import { freePort } from '../../bench/harness/ports.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { skipWithout } from './needs.js';
-import { ShellJobs } from './shell-jobs.js';
-import { builtCommand } from '../integration/built-package.js';
+import { until } from '../../bench/harness/clock.ts';
+import { freePort } from '../../bench/harness/ports.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
+import { skipWithout } from './needs.ts';
+import { ShellJobs } from './shell-jobs.ts';
+import { builtCommand } from '../integration/built-package.ts';
 
 /** The blocks in the order in which a reader types them, saves them under their names, or sees them printed. */
 const steps = [

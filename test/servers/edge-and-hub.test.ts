@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { readNamedBlock } from '../docs/snippets.js';
-import { buildTimeoutMs, builtCommand, createModuleFolder } from '../integration/built-package.js';
-import { eventually, Program } from '../integration/process-fixture.js';
-import { OwnPorts } from '../integration/project/own-ports.js';
-import { skipWithout } from './needs.js';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { buildTimeoutMs, builtCommand, createModuleFolder } from '../integration/built-package.ts';
+import { eventually, Program } from '../integration/process-fixture.ts';
+import { OwnPorts } from '../integration/project/own-ports.ts';
+import { skipWithout } from './needs.ts';
 
 const example = 'examples/edge-and-hub';
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { MqttClient } from 'mqtt';
-import { freePort } from '../../bench/harness/ports.js';
-import { createNode, loadDeviceProtocol, startListener } from '../../src/index.js';
-import { makeCommandLine } from '../cli/cli-fixture.js';
-import { eventually } from '../integration/process-fixture.js';
-import { RealBrokers } from '../integration/real-brokers.js';
-import { skipWithout } from './needs.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { createNode, loadDeviceProtocol, startListener } from '../../src/index.ts';
+import { makeCommandLine } from '../cli/cli-fixture.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { RealBrokers } from '../integration/real-brokers.ts';
+import { skipWithout } from './needs.ts';
 
 describe('a migration from mosquitto', function move() {
   this.timeout(120_000);

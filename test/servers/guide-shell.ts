@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { builtCommand } from '../integration/built-package.js';
-import { eventually } from '../integration/process-fixture.js';
-import { ShellJobs } from './shell-jobs.js';
+import { builtCommand } from '../integration/built-package.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { ShellJobs } from './shell-jobs.ts';
 
 /** Runs the lines of a page with the built command, against one node. */
 export class GuideShell extends ShellJobs {

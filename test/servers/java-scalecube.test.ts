@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { call, channel, defineError, defineService, oneWay, stream } from '../../src/index.js';
-import { quickJava } from '../../bench/harness/java-flags.js';
-import { buildJava } from '../../bench/harness/java.js';
-import { eventually } from '../integration/process-fixture.js';
-import { password, type ShopCluster, startShop } from './languages/shop-cluster.js';
-import { skipBecause } from './needs.js';
+import { call, channel, defineError, defineService, oneWay, stream } from '../../src/index.ts';
+import { quickJava } from '../../bench/harness/java-flags.ts';
+import { buildJava } from '../../bench/harness/java.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { password, type ShopCluster, startShop } from './languages/shop-cluster.ts';
+import { skipBecause } from './needs.ts';
 
 const order = z.object({ item: z.string(), count: z.int().min(0) });
 type Order = z.infer<typeof order>;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { call, channel, connectRsocket, defineService, oneWay, type RsocketServer, stream } from '../../src/index.js';
-import { quickJava } from '../../bench/harness/java-flags.js';
-import { buildJava, type JavaBuild, startJava } from '../../bench/harness/java.js';
-import type { LineProcess } from '../../bench/harness/line-process.js';
-import { skipBecause } from './needs.js';
-import { startShop } from './languages/shop-cluster.js';
+import { call, channel, connectRsocket, defineService, oneWay, type RsocketServer, stream } from '../../src/index.ts';
+import { quickJava } from '../../bench/harness/java-flags.ts';
+import { buildJava, type JavaBuild, startJava } from '../../bench/harness/java.ts';
+import type { LineProcess } from '../../bench/harness/line-process.ts';
+import { skipBecause } from './needs.ts';
+import { startShop } from './languages/shop-cluster.ts';
 
 interface Order {
   readonly item: string;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { password, type ShopCluster, startShop } from './languages/shop-cluster.js';
-import { skipWithout } from './needs.js';
+import { password, type ShopCluster, startShop } from './languages/shop-cluster.ts';
+import { skipWithout } from './needs.ts';
 
 const python = process.env['CLIENTS_PYTHON'] ?? 'python3';
 const price = '{"cents":350}\n';

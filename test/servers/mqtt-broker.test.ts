@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { promisify } from 'node:util';
-import { type ClusterNode, createMqttBroker, createNode, type MqttBroker } from '../../src/index.js';
-import { eventually } from '../integration/process-fixture.js';
-import { skipWithout } from './needs.js';
+import { type ClusterNode, createMqttBroker, createNode, type MqttBroker } from '../../src/index.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { skipWithout } from './needs.ts';
 
 const run = promisify(execFile);
 /** Debian installs Paho for its own Python. */

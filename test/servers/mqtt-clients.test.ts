@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { promisify } from 'node:util';
-import { type ClusterNode, createMqttGateway, createNode } from '../../src/index.js';
-import { readField } from '../../src/base/errors.js';
-import { eventually } from '../integration/process-fixture.js';
-import { skipWithout } from './needs.js';
+import { type ClusterNode, createMqttGateway, createNode } from '../../src/index.ts';
+import { readField } from '../../src/base/errors.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { skipWithout } from './needs.ts';
 
 const run = promisify(execFile);
 /** Debian installs Paho for its own Python. */

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { type ClusterNode, createNode } from '../../src/index.js';
-import { Programs } from '../integration/process-fixture.js';
-import { RealBrokers } from '../integration/real-brokers.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { skipWithout } from './needs.js';
+import { type ClusterNode, createNode } from '../../src/index.ts';
+import { Programs } from '../integration/process-fixture.ts';
+import { RealBrokers } from '../integration/real-brokers.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { skipWithout } from './needs.ts';
 
 const run = promisify(execFile);
 

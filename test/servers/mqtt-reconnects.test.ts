@@ -5,13 +5,13 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import mqtt from 'mqtt';
 import { generate } from 'mqtt-packet';
-import { brokerContract } from '../../src/features/broker/operations.js';
-import { drain } from '../../src/host/operations-service/drain.js';
-import type { ClusterNode, MqttBrokerOptions } from '../../src/index.js';
-import { hostOf } from '../../src/host/host-of.js';
-import { eventually } from '../integration/process-fixture.js';
-import { RealBrokers } from '../integration/real-brokers.js';
-import { skipWithout } from './needs.js';
+import { brokerContract } from '../../src/features/broker/operations.ts';
+import { drain } from '../../src/host/operations-service/drain.ts';
+import type { ClusterNode, MqttBrokerOptions } from '../../src/index.ts';
+import { hostOf } from '../../src/host/host-of.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { RealBrokers } from '../integration/real-brokers.ts';
+import { skipWithout } from './needs.ts';
 
 /** Debian installs Paho for its own Python. */
 const python = '/usr/bin/python3';

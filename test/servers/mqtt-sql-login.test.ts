@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { chmodSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { findMissingStore, startStore } from '../../bench/harness/store-servers.js';
-import type { ClientTls } from '../../src/io/tls/tls-options.js';
-import { eventually } from '../integration/process-fixture.js';
-import { codeOf, RealBrokers } from '../integration/real-brokers.js';
-import { tlsFile } from '../integration/transport-fixture.js';
-import { skipBecause } from './needs.js';
+import { findMissingStore, startStore } from '../../bench/harness/store-servers.ts';
+import type { ClientTls } from '../../src/io/tls/tls-options.ts';
+import { eventually } from '../integration/process-fixture.ts';
+import { codeOf, RealBrokers } from '../integration/real-brokers.ts';
+import { tlsFile } from '../integration/transport-fixture.ts';
+import { skipBecause } from './needs.ts';
 
 describe('the SQL login of an MQTT broker', function sqlLogin() {
   this.timeout(180_000);

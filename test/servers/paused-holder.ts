@@ -1,8 +1,8 @@
 /** Holds a lock and an ephemeral key, and stops its own process. After SIGCONT it reports what is left. */
 import { filter, firstValueFrom } from 'rxjs';
 import type * as scalebus from 'scalebus';
-import { readField } from '../../src/base/errors.js';
-import { retryUntilAborted } from '../../src/state/registry/client/retry-until-aborted.js';
+import { readField } from '../../src/base/errors.ts';
+import { retryUntilAborted } from '../../src/state/registry/client/retry-until-aborted.ts';
 
 const [file = '', builtEntryUrl = ''] = process.argv.slice(2);
 const { createNode, readRegistryConfig } = (await import(builtEntryUrl)) as typeof scalebus;

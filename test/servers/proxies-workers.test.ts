@@ -5,11 +5,11 @@ import { writeFileSync } from 'node:fs';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { freePort } from '../../bench/harness/ports.js';
-import { type ClusterNode, createConsole } from '../../src/index.js';
-import { Client, Consoles } from '../integration/console/console-fixture.js';
-import { eventually, Program } from '../integration/process-fixture.js';
-import { skipWithout } from './needs.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { type ClusterNode, createConsole } from '../../src/index.ts';
+import { Client, Consoles } from '../integration/console/console-fixture.ts';
+import { eventually, Program } from '../integration/process-fixture.ts';
+import { skipWithout } from './needs.ts';
 
 /** Neither proxy has a limit on the whole response as Envoy has, so the server applies it. Theirs end an idle one. */
 const responseMsMax = 1500;

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createNode, readRegistryConfig } from 'scalebus';
-import { quickJava } from '../../bench/harness/java-flags.js';
-import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { drawLabel, type Program, Programs } from '../integration/process-fixture.js';
-import { skipBecause } from './needs.js';
+import { quickJava } from '../../bench/harness/java-flags.ts';
+import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { drawLabel, type Program, Programs } from '../integration/process-fixture.ts';
+import { skipBecause } from './needs.ts';
 
 const page = 'docs/guide/registry-servers.md';
 

@@ -8,24 +8,24 @@ import { filter, firstValueFrom, lastValueFrom, take, toArray } from 'rxjs';
 import { type ClusterNode, createNode, defineObject, type Registry, type RegistryOptions } from 'scalebus';
 import { checkRegistry } from 'scalebus/testing';
 import { stringify } from 'yaml';
-import { quickJava } from '../../bench/harness/java-flags.js';
+import { quickJava } from '../../bench/harness/java-flags.ts';
 import {
   findMissingStore,
   startStore,
   storeOptions,
   type StoreServer,
   type StoreType,
-} from '../../bench/harness/store-servers.js';
-import { must } from '../../src/base/assert.js';
-import { retryUntilAborted } from '../../src/state/registry/client/retry-until-aborted.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
-import { resolveRegistry } from '../../src/state/registry/options.js';
-import { storeTypes } from '../../src/state/registry/store-options.js';
-import { builtEntryUrl } from '../integration/built-package.js';
-import { joinTimeoutMs } from '../patient-join.js';
-import { CutProxy } from './cut-proxy.js';
-import { skipBecause } from './needs.js';
-import { writeFormat1 } from './store-format-1.js';
+} from '../../bench/harness/store-servers.ts';
+import { must } from '../../src/base/assert.ts';
+import { retryUntilAborted } from '../../src/state/registry/client/retry-until-aborted.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
+import { resolveRegistry } from '../../src/state/registry/options.ts';
+import { storeTypes } from '../../src/state/registry/store-options.ts';
+import { builtEntryUrl } from '../integration/built-package.ts';
+import { joinTimeoutMs } from '../patient-join.ts';
+import { CutProxy } from './cut-proxy.ts';
+import { skipBecause } from './needs.ts';
+import { writeFormat1 } from './store-format-1.ts';
 
 const nodes: ClusterNode[] = [];
 let namespaces = 0;

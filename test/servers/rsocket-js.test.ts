@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { installTimeoutMs, UserFolder } from '../package/user-folder.js';
-import { startShop } from './languages/shop-cluster.js';
+import { installTimeoutMs, UserFolder } from '../package/user-folder.ts';
+import { startShop } from './languages/shop-cluster.ts';
 
 describe('the WebSocket client of rsocket-js', function rsocketJs() {
   this.timeout(installTimeoutMs);

@@ -2,8 +2,8 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { StoreServer } from '../../bench/harness/store-servers.js';
-import { eventually } from '../integration/process-fixture.js';
+import { StoreServer } from '../../bench/harness/store-servers.ts';
+import { eventually } from '../integration/process-fixture.ts';
 
 /** Runs a command in a new folder with these files, and waits until its port is open. */
 export async function startServer(

@@ -1,9 +1,9 @@
 import { Socket } from 'node:net';
-import type { StoreType } from '../../bench/harness/store-servers.js';
-import { ServerList } from '../../src/state/registry/external/server-list.js';
-import { loadMysql, loadPostgresql } from '../../src/state/registry/external/sql/dialects.js';
-import { ZookeeperClient } from '../../src/state/registry/external/zookeeper/zookeeper-client.js';
-import { NodeClock } from '../../src/io/nodejs/node-clock.js';
+import type { StoreType } from '../../bench/harness/store-servers.ts';
+import { ServerList } from '../../src/state/registry/external/server-list.ts';
+import { loadMysql, loadPostgresql } from '../../src/state/registry/external/sql/dialects.ts';
+import { ZookeeperClient } from '../../src/state/registry/external/zookeeper/zookeeper-client.ts';
+import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
 
 /** Writes the key `/a/b` with the value `one` into the namespace `old`, in format 1. Never change what it writes. */
 export async function writeFormat1(type: StoreType, port: number): Promise<void> {

@@ -5,12 +5,12 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '../../bench/harness/ports.js';
-import { readNamedBlock } from '../docs/snippets.js';
-import { buildTimeoutMs } from '../integration/built-package.js';
-import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { GuideShell } from './guide-shell.js';
-import { skipWithout } from './needs.js';
+import { freePort } from '../../bench/harness/ports.ts';
+import { readNamedBlock } from '../docs/snippets.ts';
+import { buildTimeoutMs } from '../integration/built-package.ts';
+import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
+import { GuideShell } from './guide-shell.ts';
+import { skipWithout } from './needs.ts';
 
 /** It has the packages of thingsboard/requirements.txt. */
 const python = process.env['THINGSBOARD_PYTHON'] ?? 'python3';

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { skipWithout } from './needs.js';
+import { skipWithout } from './needs.ts';
 
 const folder = '.github/workflows';
 

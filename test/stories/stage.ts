@@ -1,8 +1,8 @@
-import { call, defineService } from '../../src/cluster/rpc/contract.js';
-import { ClusterError } from '../../src/base/errors.js';
-import type { ClusterNode } from '../../src/node/cluster-node.js';
-import { type CurrentGroupStrategy, groupStrategies } from '../../src/cluster/bus/api.js';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { ClusterError } from '../../src/base/errors.ts';
+import type { ClusterNode } from '../../src/node/cluster-node.ts';
+import { type CurrentGroupStrategy, groupStrategies } from '../../src/cluster/bus/api.ts';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /**
  * Plays a story over whole simulated nodes: each line that begins with `>` is a command, what happens because of it follows it. Other lines are

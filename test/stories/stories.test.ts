@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { Stage } from './stage.js';
+import { Stage } from './stage.ts';
 
 const folder = new URL('.', import.meta.url);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { posix, sep } from 'node:path';
-import { simScenarios } from '../../src/testing/sim-scenarios.js';
+import { simScenarios } from '../../src/testing/sim-scenarios.ts';
 
 /** A checker that refuses nothing lets every seed pass, so each one must show that it can fail. */
 describe('the checkers of the simulator', () => {
@@ -36,7 +36,7 @@ function read(path: string): string {
 }
 
 function importsOf(path: string): string[] {
-  return Array.from(read(path).matchAll(/from '(\.[^']+)\.js'/g), ([, name]) =>
+  return Array.from(read(path).matchAll(/from '(\.[^']+)\.ts'/g), ([, name]) =>
     posix.join(posix.dirname(path), `${name}.ts`),
   );
 }

@@ -1,4 +1,4 @@
-import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../src/io/metrics/api.js';
+import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../src/io/metrics/api.ts';
 
 /** Keeps every series as one number: the sum of a counter or histogram, the last value of a gauge. */
 export class CountedMetrics implements Metrics {

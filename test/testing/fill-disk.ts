@@ -1,4 +1,4 @@
-import type { SimCluster } from '../../src/testing/sim-cluster.js';
+import type { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** Shrinks the disk of a machine until it counts as full, and only its reserve is free. */
 export function fillDisk(cluster: SimCluster, name: string): void {

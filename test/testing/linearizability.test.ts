@@ -4,7 +4,7 @@ import {
   type HistoryCall,
   type RegisterCall,
   registerModel,
-} from '../../src/testing/linearizability.js';
+} from '../../src/testing/linearizability.ts';
 
 type Call = HistoryCall<RegisterCall>;
 const read = (start: number, end: number, value: string): Call => ({ start, end, call: { type: 'read', value } });

@@ -1,4 +1,4 @@
-import { checkRegistry, MemoryRegistry, Simulator } from '../../src/testing/index.js';
+import { checkRegistry, MemoryRegistry, Simulator } from '../../src/testing/index.ts';
 
 checkRegistry({ describe, it }, 'testing/registry/memory-registry', () => {
   const simulator = new Simulator({ seed: 1 });

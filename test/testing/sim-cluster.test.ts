@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 describe('a simulated cluster', () => {
   it('starts all nodes that are not running, and returns all of them', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Random } from '../../src/base/random.js';
-import type { Connection, ConnectionEnd } from '../../src/io/transport/connections.js';
-import { SimNetwork } from '../../src/testing/sim-network.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import type { Random } from '../../src/base/random.ts';
+import type { Connection, ConnectionEnd } from '../../src/io/transport/connections.ts';
+import { SimNetwork } from '../../src/testing/sim-network.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('connections under random faults', () => {
   it('deliver an exact prefix of the sent data, all of it after a graceful close, and end only once @slow', async () => {

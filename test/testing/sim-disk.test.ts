@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { SimNetwork } from '../../src/testing/sim-network.js';
-import { Simulator } from '../../src/testing/simulator.js';
-import { SimFiles } from '../../src/testing/sim-files.js';
+import { SimNetwork } from '../../src/testing/sim-network.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
+import { SimFiles } from '../../src/testing/sim-files.ts';
 
 const names = ['a', 'b', 'c'];
 

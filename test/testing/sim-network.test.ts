@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import type { DatagramSocket } from '../../src/io/transport/datagrams.js';
-import { checkConnections } from '../../src/testing/conformance/connections.js';
-import { checkDatagrams } from '../../src/testing/conformance/datagrams.js';
-import { simulatedWaiter } from '../../src/testing/conformance/suite.js';
-import type { EdgeFaults } from '../../src/testing/sim-network-faults.js';
-import { SimNetwork } from '../../src/testing/sim-network.js';
-import { Simulator } from '../../src/testing/simulator.js';
-import type { SimHostOptions } from '../../src/testing/simulator-host.js';
+import type { DatagramSocket } from '../../src/io/transport/datagrams.ts';
+import { checkConnections } from '../../src/testing/conformance/connections.ts';
+import { checkDatagrams } from '../../src/testing/conformance/datagrams.ts';
+import { simulatedWaiter } from '../../src/testing/conformance/suite.ts';
+import type { EdgeFaults } from '../../src/testing/sim-network-faults.ts';
+import { SimNetwork } from '../../src/testing/sim-network.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
+import type { SimHostOptions } from '../../src/testing/simulator-host.ts';
 
 const mocha = { describe, it };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { invariant } from '../../src/base/assert.js';
-import { chooseSeeds, toOutcome, trySeed } from '../../src/testing/sim-scenario.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { invariant } from '../../src/base/assert.ts';
+import { chooseSeeds, toOutcome, trySeed } from '../../src/testing/sim-scenario.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('the outcome of a seed', () => {
   it('reports a violated invariant and its location, even if the scenario caught the error', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { after, toMonotonicMs } from '../../src/base/clock.js';
-import { SimHost, type SimHostOptions } from '../../src/testing/simulator-host.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { after, toMonotonicMs } from '../../src/base/clock.ts';
+import { SimHost, type SimHostOptions } from '../../src/testing/simulator-host.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('simulated host', () => {
   it('runs callbacks immediately while it is idle', () => {

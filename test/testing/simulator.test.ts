@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { assert as assertContract, invariant } from '../../src/base/assert.js';
-import { after, toMonotonicMs } from '../../src/base/clock.js';
-import { Simulator } from '../../src/testing/simulator.js';
+import { assert as assertContract, invariant } from '../../src/base/assert.ts';
+import { after, toMonotonicMs } from '../../src/base/clock.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('simulator', () => {
   it('runs events in time order, and in scheduling order within one instant', () => {

@@ -3,8 +3,8 @@
  * route, an `input` type and a response type (`answer`). The types here are derived from those declarations, so the
  * compiler checks each path, its parameters and the use of its response.
  */
-import type { SessionInfo } from '../../src/console/access/session-handlers.js';
-import type { KnownOperation } from './known-operations.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.ts';
+import type { KnownOperation } from './known-operations.ts';
 
 interface OperationTypes {
   readonly input: unknown;

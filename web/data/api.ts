@@ -4,7 +4,7 @@
  * response.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Address, address, type PostEndpoints, fillPath } from './addresses.js';
+import { type Address, address, type PostEndpoints, fillPath } from './addresses.ts';
 
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {

@@ -4,13 +4,13 @@
  * list of problems from consecutive samples.
  */
 import { useMemo, useRef } from 'preact/hooks';
-import type { SessionInfo } from '../../src/console/access/session-handlers.js';
-import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-sample.js';
-import type { NodeSummary } from '../../src/node/summary/api.js';
-import { address } from './addresses.js';
-import { type Loaded, useApi } from './api.js';
-import { bytesToText, sumOf } from './format.js';
-import type { Problem } from './list-problems.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.ts';
+import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-sample.ts';
+import type { NodeSummary } from '../../src/node/summary/api.ts';
+import { address } from './addresses.ts';
+import { type Loaded, useApi } from './api.ts';
+import { bytesToText, sumOf } from './format.ts';
+import type { Problem } from './list-problems.ts';
 
 /** A point of a time series. */
 export type Point = readonly [atMs: number, value: number];

@@ -1,21 +1,21 @@
 // `npm run operations` writes this file from the `operations.ts` files.
-import type { operations as consoleList } from '../../src/console/operations.js';
-import type { operations as bridgesList } from '../../src/features/bridges/operations.js';
-import type { operations as brokerList } from '../../src/features/broker/operations.js';
-import type { operations as devicesList } from '../../src/features/devices/operations.js';
-import type { operations as edgeList } from '../../src/features/edge/operations.js';
-import type { operations as filesList } from '../../src/features/files/operations.js';
-import type { operations as historyList } from '../../src/features/history/operations.js';
-import type { operations as jobsList } from '../../src/features/jobs/operations.js';
-import type { operations as objectsList } from '../../src/features/objects/operations.js';
-import type { operations as operationsList } from '../../src/features/operations/operations.js';
-import type { operations as rolloutsList } from '../../src/features/rollouts/operations.js';
-import type { operations as rulesList } from '../../src/features/rules/operations.js';
-import type { operations as workersList } from '../../src/features/workers/operations.js';
-import type { operations as nodeList } from '../../src/node/operations.js';
-import type { operations as registryList } from '../../src/state/registry/operations.js';
-import type { operations as resourcesList } from '../../src/state/resources/operations.js';
-import type { operations as streamsList } from '../../src/state/streams/operations.js';
+import type { operations as consoleList } from '../../src/console/operations.ts';
+import type { operations as bridgesList } from '../../src/features/bridges/operations.ts';
+import type { operations as brokerList } from '../../src/features/broker/operations.ts';
+import type { operations as devicesList } from '../../src/features/devices/operations.ts';
+import type { operations as edgeList } from '../../src/features/edge/operations.ts';
+import type { operations as filesList } from '../../src/features/files/operations.ts';
+import type { operations as historyList } from '../../src/features/history/operations.ts';
+import type { operations as jobsList } from '../../src/features/jobs/operations.ts';
+import type { operations as objectsList } from '../../src/features/objects/operations.ts';
+import type { operations as operationsList } from '../../src/features/operations/operations.ts';
+import type { operations as rolloutsList } from '../../src/features/rollouts/operations.ts';
+import type { operations as rulesList } from '../../src/features/rules/operations.ts';
+import type { operations as workersList } from '../../src/features/workers/operations.ts';
+import type { operations as nodeList } from '../../src/node/operations.ts';
+import type { operations as registryList } from '../../src/state/registry/operations.ts';
+import type { operations as resourcesList } from '../../src/state/resources/operations.ts';
+import type { operations as streamsList } from '../../src/state/streams/operations.ts';
 
 /** Every operation and command, with its types. */
 export type KnownOperation =

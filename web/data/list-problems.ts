@@ -1,5 +1,5 @@
-import type { BridgeInfo } from '../../src/features/bridges/api.js';
-import type { Concern, HealthFinding, Notice } from '../../src/host/node-health.js';
+import type { BridgeInfo } from '../../src/features/bridges/api.ts';
+import type { Concern, HealthFinding, Notice } from '../../src/host/node-health.ts';
 
 /** A problem that needs attention, and the view that shows its details. */
 export interface Problem {

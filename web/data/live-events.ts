@@ -1,7 +1,7 @@
 import { useEffect, useState } from 'preact/hooks';
-import { address } from './addresses.js';
-import { follow, messageOf, useVisible } from './api.js';
-import { numberToText } from './format.js';
+import { address } from './addresses.ts';
+import { follow, messageOf, useVisible } from './api.ts';
+import { numberToText } from './format.ts';
 
 /** An event as the console's server sends it. `id` is a counter local to this page. */
 export interface LiveEvent {

@@ -1,8 +1,8 @@
-import type { SessionInfo } from '../../src/console/access/session-handlers.js';
-import { address } from './addresses.js';
-import { useApi } from './api.js';
-import { listProblems, type Problem } from './list-problems.js';
-import { canRead } from './session.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.ts';
+import { address } from './addresses.ts';
+import { useApi } from './api.ts';
+import { listProblems, type Problem } from './list-problems.ts';
+import { canRead } from './session.ts';
 
 const everyMs = 10_000;
 

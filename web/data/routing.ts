@@ -1,4 +1,4 @@
-import { type Query, withQuery } from './addresses.js';
+import { type Query, withQuery } from './addresses.ts';
 
 /**
  * Returns the name of the current view from the URL hash. The URL holds the whole state of a view, so that it can be

@@ -1,5 +1,5 @@
-import type { AdminArea } from '../../src/cluster/access/api.js';
-import type { SessionInfo } from '../../src/console/access/session-handlers.js';
+import type { AdminArea } from '../../src/cluster/access/api.ts';
+import type { SessionInfo } from '../../src/console/access/session-handlers.ts';
 
 /** True if the session may view an area, and some node runs its module. */
 export function canRead({ view, modules }: SessionInfo, area: AdminArea, module: string = area): boolean {

@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { type Loaded, messageOf, useVisible } from './api.js';
+import { type Loaded, messageOf, useVisible } from './api.ts';
 
 /** Debounce delay. Changes of `key` in quicker succession, as from typing, cause only one load. */
 const debounceMs = 150;

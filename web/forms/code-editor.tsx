@@ -8,8 +8,8 @@ import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemir
 import { tags } from '@lezer/highlight';
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { FormSchema } from './form-schema.js';
-import { completeYaml } from './yaml-completion.js';
+import type { FormSchema } from './form-schema.ts';
+import { completeYaml } from './yaml-completion.ts';
 
 /** An error at a position in the text. Lines and columns start at 1. */
 export interface TextError {

@@ -1,5 +1,5 @@
 // `npm run options` writes this file from the declarations of the kinds, and from scripts/forms/form-looks.ts.
-import type { DeclaredKinds } from './form-schema.js';
+import type { DeclaredKinds } from './form-schema.ts';
 
 /** The schemas of all kinds of resources. */
 export const declaredKinds: DeclaredKinds = {

@@ -4,9 +4,9 @@
  */
 import { type ComponentChildren, createContext, type VNode } from 'preact';
 import { useContext } from 'preact/hooks';
-import { Text } from '../ui/basics.js';
-import type { FormSchema } from './form-schema.js';
-import type { Path } from './yaml-edit.js';
+import { Text } from '../ui/basics.tsx';
+import type { FormSchema } from './form-schema.ts';
+import type { Path } from './yaml-edit.ts';
 
 /** Callbacks and options that all inputs of a form share. */
 export interface FormTools {

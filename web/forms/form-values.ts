@@ -4,9 +4,9 @@
  * list, and a scalar as shorthand for a group. A group is an object with known fields, and a map is an object whose
  * keys the user chooses.
  */
-import { simplify } from '../../src/config/similar-names.js';
-import { findInputKind, type FormSchema, isContainer, itemSchemaOf } from './form-schema.js';
-import { type Path, valueAt } from './yaml-edit.js';
+import { simplify } from '../../src/config/similar-names.ts';
+import { findInputKind, type FormSchema, isContainer, itemSchemaOf } from './form-schema.ts';
+import { type Path, valueAt } from './yaml-edit.ts';
 
 /** True if the value is an object and not an array. */
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {

@@ -1,10 +1,10 @@
 import { useEffect, useState } from 'preact/hooks';
-import { type DeclaredKinds, type FormSchema, resolveRefs } from './form-schema.js';
+import { type DeclaredKinds, type FormSchema, resolveRefs } from './form-schema.ts';
 
 let cached: DeclaredKinds | undefined;
 
 async function load(): Promise<DeclaredKinds> {
-  const { declaredKinds } = await import('./declared-kinds.js');
+  const { declaredKinds } = await import('./declared-kinds.ts');
   return (cached ??= { ...declaredKinds, parts: resolveRefs(declaredKinds.parts) });
 }
 

@@ -5,9 +5,9 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useContext, useId, useState } from 'preact/hooks';
-import { FieldError, formTools, Help, Section, type FormField } from './form-frame.js';
-import { findInputKind, type FormSchema, itemSchemaOf } from './form-schema.js';
-import { describeExternalSource, isBlank, matchesEnumValue, textToValue, toItems, valueToText } from './form-values.js';
+import { FieldError, formTools, Help, Section, type FormField } from './form-frame.tsx';
+import { findInputKind, type FormSchema, itemSchemaOf } from './form-schema.ts';
+import { describeExternalSource, isBlank, matchesEnumValue, textToValue, toItems, valueToText } from './form-values.ts';
 
 interface ControlProps {
   readonly id: string;

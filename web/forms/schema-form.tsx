@@ -1,9 +1,9 @@
 import type { ComponentChildren, RefObject, VNode } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { JsonSchema } from '../../src/config/json-schema.js';
-import { Code } from '../ui/basics.js';
-import { FieldError, type FormTools, formTools, Help, Section, type FormField } from './form-frame.js';
-import { findInputKind, type FormSchema, isContainer, itemSchemaOf, nameToLabel } from './form-schema.js';
+import type { JsonSchema } from '../../src/config/json-schema.ts';
+import { Code } from '../ui/basics.tsx';
+import { FieldError, type FormTools, formTools, Help, Section, type FormField } from './form-frame.tsx';
+import { findInputKind, type FormSchema, isContainer, itemSchemaOf, nameToLabel } from './form-schema.ts';
 import {
   createBlankValue,
   chooseAlternative,
@@ -15,9 +15,9 @@ import {
   toFields,
   toItems,
   withValue,
-} from './form-values.js';
-import { ChoiceInput, ChoicesInput, TextInput } from './plain-inputs.js';
-import type { Path } from './yaml-edit.js';
+} from './form-values.ts';
+import { ChoiceInput, ChoicesInput, TextInput } from './plain-inputs.tsx';
+import type { Path } from './yaml-edit.ts';
 
 interface SchemaFormProps extends FormTools {
   readonly schema: JsonSchema;

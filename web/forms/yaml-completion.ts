@@ -1,5 +1,5 @@
-import { simplify } from '../../src/config/similar-names.js';
-import { type FormSchema, itemSchemaOf } from './form-schema.js';
+import { simplify } from '../../src/config/similar-names.ts';
+import { type FormSchema, itemSchemaOf } from './form-schema.ts';
 
 /** The completions that the editor offers at the cursor. */
 export interface Completion {

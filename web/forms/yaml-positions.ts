@@ -4,8 +4,8 @@
  * value.
  */
 import { isMap, isNode, isScalar, isSeq, parseDocument, stringify } from 'yaml';
-import { simplify } from '../../src/config/similar-names.js';
-import type { Path } from './yaml-edit.js';
+import { simplify } from '../../src/config/similar-names.ts';
+import type { Path } from './yaml-edit.ts';
 
 /** A validation error as the server reports it. Lines and columns start at 1. */
 interface PositionedError {

@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Loaded } from '../data/api.js';
-import { numberToText, toVisible } from '../data/format.js';
+import type { Loaded } from '../data/api.ts';
+import { numberToText, toVisible } from '../data/format.ts';
 
 /**
  * Shows an untrusted string, truncated and isolated so that it cannot change the direction or size of the surrounding

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import { post } from '../data/api.js';
-import { Action, type FormValues } from './forms.js';
+import { post } from '../data/api.ts';
+import { Action, type FormValues } from './forms.tsx';
 
 /** A button with which users change their own password. */
 export function ChangePassword(): VNode {

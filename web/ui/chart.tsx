@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { Point } from '../data/cluster.js';
-import { numberToText, readingToText, timeToText, toVisible } from '../data/format.js';
-import { Card } from './basics.js';
-import { joinLines, type Lines } from './chart-lines.js';
-import { lazy } from './lazy.js';
-import type { PlotProps } from './plot.js';
-import { type Column, Table } from './table.js';
+import type { Point } from '../data/cluster.ts';
+import { numberToText, readingToText, timeToText, toVisible } from '../data/format.ts';
+import { Card } from './basics.tsx';
+import { joinLines, type Lines } from './chart-lines.ts';
+import { lazy } from './lazy.tsx';
+import type { PlotProps } from './plot.tsx';
+import { type Column, Table } from './table.tsx';
 
-const Plot = lazy(async () => (await import('./plot.js')).Plot);
+const Plot = lazy(async () => (await import('./plot.tsx')).Plot);
 const pageRows = 100;
 
 interface ChartProps {

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ResourceChange } from '../../src/state/resources/api.js';
-import { describeLosses } from '../../src/state/resources/api/describe-losses.js';
-import { messageOf } from '../data/api.js';
-import { Notice } from './basics.js';
+import type { ResourceChange } from '../../src/state/resources/api.ts';
+import { describeLosses } from '../../src/state/resources/api/describe-losses.ts';
+import { messageOf } from '../data/api.ts';
+import { Notice } from './basics.tsx';
 
 /**
  * Describes the stored data that these changes of resources (configuration documents) would delete. Returns an empty

@@ -4,17 +4,17 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ResourceDifference } from '../../src/state/resources/api.js';
-import { post } from '../data/api.js';
-import { diffLines } from '../data/diff-lines.js';
-import { toVisible } from '../data/format.js';
-import type { EditorProps } from '../forms/code-editor.js';
-import { Badge, Code, Notice } from './basics.js';
-import { Dialog, useWork } from './forms.js';
-import { lazy } from './lazy.js';
-import { changesToLossText } from './data-losses.js';
+import type { ResourceDifference } from '../../src/state/resources/api.ts';
+import { post } from '../data/api.ts';
+import { diffLines } from '../data/diff-lines.ts';
+import { toVisible } from '../data/format.ts';
+import type { EditorProps } from '../forms/code-editor.tsx';
+import { Badge, Code, Notice } from './basics.tsx';
+import { Dialog, useWork } from './forms.tsx';
+import { lazy } from './lazy.tsx';
+import { changesToLossText } from './data-losses.tsx';
 
-const CodeEditor = lazy(async () => (await import('../forms/code-editor.js')).CodeEditor);
+const CodeEditor = lazy(async () => (await import('../forms/code-editor.tsx')).CodeEditor);
 
 /** The YAML editor, loaded on demand. The Tab key moves the focus out of it, as with any other input. */
 export function Editor(props: EditorProps): VNode {

@@ -1,9 +1,9 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { messageOf, refresh } from '../data/api.js';
-import { linkWith, parameter } from '../data/routing.js';
-import { Notice, Text } from './basics.js';
-import { toVisible } from '../data/format.js';
+import { messageOf, refresh } from '../data/api.ts';
+import { linkWith, parameter } from '../data/routing.ts';
+import { Notice, Text } from './basics.tsx';
+import { toVisible } from '../data/format.ts';
 
 /** Describes one input of a form. */
 export interface FieldProps {

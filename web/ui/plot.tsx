@@ -1,8 +1,8 @@
 import type { RefObject, VNode } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
-import { durationToText, readingToText, timeToText, toVisible } from '../data/format.js';
-import { Text } from './basics.js';
+import { durationToText, readingToText, timeToText, toVisible } from '../data/format.ts';
+import { Text } from './basics.tsx';
 import {
   type AlarmMark,
   findDots,
@@ -11,7 +11,7 @@ import {
   type Lines,
   type Span,
   toPlotValues,
-} from './chart-lines.js';
+} from './chart-lines.ts';
 
 /** The data and options of a `Plot`. */
 export interface PlotProps {

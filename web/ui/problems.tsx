@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import type { Problem } from '../data/list-problems.js';
-import { linkTo, viewName } from '../data/routing.js';
-import { Text } from './basics.js';
+import type { Problem } from '../data/list-problems.ts';
+import { linkTo, viewName } from '../data/routing.ts';
+import { Text } from './basics.tsx';
 
 const problemsMax = 8;
 

@@ -1,8 +1,8 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import { numberToText, toVisible } from '../data/format.js';
-import { linkWith, parameter } from '../data/routing.js';
-import { Text } from './basics.js';
+import { numberToText, toVisible } from '../data/format.ts';
+import { linkWith, parameter } from '../data/routing.ts';
+import { Text } from './basics.tsx';
 
 /**
  * A table column. The kind `right` is for numbers and buttons, and `wide` takes the remaining space. Other columns do

@@ -1,4 +1,4 @@
-import { findStorage } from '../data/storage.js';
+import { findStorage } from '../data/storage.ts';
 
 const key = 'scalebus-theme';
 const { style } = document.documentElement;

@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
-import { address } from '../data/addresses.js';
-import { useApi } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { timeToText } from '../data/format.js';
-import { parameter } from '../data/routing.js';
-import { Badge, Card, Code, Missing, Show } from '../ui/basics.js';
-import { Filter } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import { address } from '../data/addresses.ts';
+import { useApi } from '../data/api.ts';
+import type { ViewProps } from '../data/cluster.ts';
+import { timeToText } from '../data/format.ts';
+import { parameter } from '../data/routing.ts';
+import { Badge, Card, Code, Missing, Show } from '../ui/basics.tsx';
+import { Filter } from '../ui/forms.tsx';
+import { Table } from '../ui/table.tsx';
 
 /** Shows the latest changes and logins on all nodes. A tenant sees only those of its own logins. */
 export function Audit({ session }: ViewProps): VNode {

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import { address } from '../data/addresses.js';
-import { useApi } from '../data/api.js';
-import { numberToText, timeToText } from '../data/format.js';
-import { Badge, Card, Show, Text } from '../ui/basics.js';
-import { Table } from '../ui/table.js';
+import { address } from '../data/addresses.ts';
+import { useApi } from '../data/api.ts';
+import { numberToText, timeToText } from '../data/format.ts';
+import { Badge, Card, Show, Text } from '../ui/basics.tsx';
+import { Table } from '../ui/table.tsx';
 
 /**
  * The card of the Nodes page that lists the edges, the remote sites that connect to this cluster. Renders nothing if no

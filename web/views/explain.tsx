@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
-import type { Receivers } from '../../src/node/summary/explain-receivers.js';
-import { address } from '../data/addresses.js';
-import { useApi } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { linkTo, parameter } from '../data/routing.js';
-import { Badge, Card, Code, NextStep, Notice, Show } from '../ui/basics.js';
-import { Filter } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import type { Receivers } from '../../src/node/summary/explain-receivers.ts';
+import { address } from '../data/addresses.ts';
+import { useApi } from '../data/api.ts';
+import type { ViewProps } from '../data/cluster.ts';
+import { linkTo, parameter } from '../data/routing.ts';
+import { Badge, Card, Code, NextStep, Notice, Show } from '../ui/basics.tsx';
+import { Filter } from '../ui/forms.tsx';
+import { Table } from '../ui/table.tsx';
 
 /** Shows which subscriptions would receive an event on a topic, and why the others would not. */
 export function Explain({ cluster }: ViewProps): VNode {

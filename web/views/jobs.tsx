@@ -3,23 +3,23 @@
  * on one of the nodes.
  */
 import type { VNode } from 'preact';
-import { errorToLines } from '../../src/base/error-record.js';
-import type { JobInfo, JobSummary } from '../../src/features/jobs/api.js';
+import { errorToLines } from '../../src/base/error-record.ts';
+import type { JobInfo, JobSummary } from '../../src/features/jobs/api.ts';
 import {
   type BulkAction,
   bulkStates,
   listStates,
   resultErrorTexts,
   toListState,
-} from '../../src/features/jobs/job-states.js';
-import { address } from '../data/addresses.js';
-import { post, useApi } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { readValue, timeToText } from '../data/format.js';
-import { linkTo, parameter } from '../data/routing.js';
-import { Badge, Card, Code, Link, NextStep, Show, Text, Value } from '../ui/basics.js';
-import { Action, Filter, type FormValues } from '../ui/forms.js';
-import { Pages, Table } from '../ui/table.js';
+} from '../../src/features/jobs/job-states.ts';
+import { address } from '../data/addresses.ts';
+import { post, useApi } from '../data/api.ts';
+import type { ViewProps } from '../data/cluster.ts';
+import { readValue, timeToText } from '../data/format.ts';
+import { linkTo, parameter } from '../data/routing.ts';
+import { Badge, Card, Code, Link, NextStep, Show, Text, Value } from '../ui/basics.tsx';
+import { Action, Filter, type FormValues } from '../ui/forms.tsx';
+import { Pages, Table } from '../ui/table.tsx';
 
 /**
  * Poll interval of the list of runs. It is longer than the default, because one page may read all of the job's runs

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import { address } from '../data/addresses.js';
-import { post, refresh, useApi } from '../data/api.js';
-import { linkTo } from '../data/routing.js';
-import { Badge, Card, Show } from '../ui/basics.js';
-import { Action } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
-import type { SessionInfo } from '../../src/console/access/session-handlers.js';
+import { address } from '../data/addresses.ts';
+import { post, refresh, useApi } from '../data/api.ts';
+import { linkTo } from '../data/routing.ts';
+import { Badge, Card, Show } from '../ui/basics.tsx';
+import { Action } from '../ui/forms.tsx';
+import { Table } from '../ui/table.tsx';
+import type { SessionInfo } from '../../src/console/access/session-handlers.ts';
 
 /**
  * Shows the health checks of one node, with a button to drain it, which moves its work to the other nodes and stops it.

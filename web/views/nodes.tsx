@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
-import type { SampledNode } from '../../src/console/cluster-sample.js';
-import { countNodes, countLostEvents, type Cluster, type ViewProps } from '../data/cluster.js';
-import { bytesToText, durationToText, rateToText, sumOf } from '../data/format.js';
-import { linkTo, parameter } from '../data/routing.js';
-import { Badge, Bar, Card, Code, Figures, Link, Losses, Show } from '../ui/basics.js';
-import { Chart } from '../ui/chart.js';
-import { Problems } from '../ui/problems.js';
-import { Table, type Column } from '../ui/table.js';
-import { Edges } from './edges.js';
-import { NodeChecks } from './node.js';
+import type { SampledNode } from '../../src/console/cluster-sample.ts';
+import { countNodes, countLostEvents, type Cluster, type ViewProps } from '../data/cluster.ts';
+import { bytesToText, durationToText, rateToText, sumOf } from '../data/format.ts';
+import { linkTo, parameter } from '../data/routing.ts';
+import { Badge, Bar, Card, Code, Figures, Link, Losses, Show } from '../ui/basics.tsx';
+import { Chart } from '../ui/chart.tsx';
+import { Problems } from '../ui/problems.tsx';
+import { Table, type Column } from '../ui/table.tsx';
+import { Edges } from './edges.tsx';
+import { NodeChecks } from './node.tsx';
 
 /** The Nodes page: current problems, the load of each node, and how each node sees the membership. */
 export function Nodes({ cluster, session }: ViewProps): VNode {

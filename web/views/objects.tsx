@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import { address } from '../data/addresses.js';
-import { useApi } from '../data/api.js';
-import { numberToText } from '../data/format.js';
-import { Bar, Card, Losses, Missing, NextStep, Show } from '../ui/basics.js';
-import { Table } from '../ui/table.js';
+import { address } from '../data/addresses.ts';
+import { useApi } from '../data/api.ts';
+import { numberToText } from '../data/format.ts';
+import { Bar, Card, Losses, Missing, NextStep, Show } from '../ui/basics.tsx';
+import { Table } from '../ui/table.tsx';
 
 /**
  * The Objects page: the types of keyed objects, with their counts and slots on each node. A keyed object is the state

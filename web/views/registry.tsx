@@ -3,14 +3,14 @@
  * voters are the nodes that replicate it by Raft.
  */
 import type { VNode } from 'preact';
-import { address } from '../data/addresses.js';
-import { post, useApi } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { linkTo, parameter } from '../data/routing.js';
-import { Card, Code, Show, Value } from '../ui/basics.js';
-import { Action, Filter } from '../ui/forms.js';
-import { Pages, Table } from '../ui/table.js';
-import { Voters } from './voters.js';
+import { address } from '../data/addresses.ts';
+import { post, useApi } from '../data/api.ts';
+import type { ViewProps } from '../data/cluster.ts';
+import { linkTo, parameter } from '../data/routing.ts';
+import { Card, Code, Show, Value } from '../ui/basics.tsx';
+import { Action, Filter } from '../ui/forms.tsx';
+import { Pages, Table } from '../ui/table.tsx';
+import { Voters } from './voters.tsx';
 
 /** Labels and paths of the buttons that jump to well-known keys. */
 const shortcuts = { All: '', Locks: '/locks', Elections: '/elections', Directory: '/services', Jobs: '/jobs' };

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import type { ServiceInstance } from '../../src/cluster/rpc/api.js';
-import { address } from '../data/addresses.js';
-import { useApi } from '../data/api.js';
-import { Card, Code, Show } from '../ui/basics.js';
-import { Table } from '../ui/table.js';
+import type { ServiceInstance } from '../../src/cluster/rpc/api.ts';
+import { address } from '../data/addresses.ts';
+import { useApi } from '../data/api.ts';
+import { Card, Code, Show } from '../ui/basics.tsx';
+import { Table } from '../ui/table.tsx';
 
 /** The Services page. It lists the services of applications separately from the built-in ones. */
 export function Services(): VNode {

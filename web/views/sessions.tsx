@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
-import type { Rows } from '../../src/host/operations/paging.js';
-import { address } from '../data/addresses.js';
-import { post, useApi } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { compareNames, timeToText } from '../data/format.js';
-import { parameter } from '../data/routing.js';
-import { Badge, Card, Code, Show, Value } from '../ui/basics.js';
-import { Action, Filter } from '../ui/forms.js';
-import { Pages, Table } from '../ui/table.js';
+import type { Rows } from '../../src/host/operations/paging.ts';
+import { address } from '../data/addresses.ts';
+import { post, useApi } from '../data/api.ts';
+import type { ViewProps } from '../data/cluster.ts';
+import { compareNames, timeToText } from '../data/format.ts';
+import { parameter } from '../data/routing.ts';
+import { Badge, Card, Code, Show, Value } from '../ui/basics.tsx';
+import { Action, Filter } from '../ui/forms.tsx';
+import { Pages, Table } from '../ui/table.tsx';
 
 /** The page of the MQTT broker's state: sessions, retained messages and the deny list. */
 export function Sessions({ session }: ViewProps): VNode {

@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
-import type { Rows } from '../../src/host/operations/paging.js';
-import type { StreamInfo, StreamEvent, StreamGap } from '../../src/state/streams/api.js';
-import { address } from '../data/addresses.js';
-import { type Loaded, post, useApi } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.js';
-import { linkTo, linkWith, parameter } from '../data/routing.js';
-import { Badge, Bar, Card, Code, Link, Losses, NextStep, Show, Value } from '../ui/basics.js';
-import { Action, Filter } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import type { Rows } from '../../src/host/operations/paging.ts';
+import type { StreamInfo, StreamEvent, StreamGap } from '../../src/state/streams/api.ts';
+import { address } from '../data/addresses.ts';
+import { type Loaded, post, useApi } from '../data/api.ts';
+import type { ViewProps } from '../data/cluster.ts';
+import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.ts';
+import { linkTo, linkWith, parameter } from '../data/routing.ts';
+import { Badge, Bar, Card, Code, Link, Losses, NextStep, Show, Value } from '../ui/basics.tsx';
+import { Action, Filter } from '../ui/forms.tsx';
+import { Table } from '../ui/table.tsx';
 
 /**
  * The Streams page of the console: the streams, the lag of their consumers, and the records of the stream that the URL

@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../src/console/access/session-handlers.js';
-import { post } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { readValue, timeToText } from '../data/format.js';
-import { describeGaps, eventsToLines, useLiveEvents } from '../data/live-events.js';
-import { linkTo, parameter } from '../data/routing.js';
-import { saveFile } from '../data/save-file.js';
-import { Badge, Card, Code, NextStep, Notice, Value } from '../ui/basics.js';
-import { Action, Filter } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.ts';
+import { post } from '../data/api.ts';
+import type { ViewProps } from '../data/cluster.ts';
+import { readValue, timeToText } from '../data/format.ts';
+import { describeGaps, eventsToLines, useLiveEvents } from '../data/live-events.ts';
+import { linkTo, parameter } from '../data/routing.ts';
+import { saveFile } from '../data/save-file.ts';
+import { Badge, Card, Code, NextStep, Notice, Value } from '../ui/basics.tsx';
+import { Action, Filter } from '../ui/forms.tsx';
+import { Table } from '../ui/table.tsx';
 
 /** The Tap page: a live view of the events that match a pattern. */
 export function Tap({ session }: ViewProps): VNode {

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import type { Cluster, ViewProps } from '../data/cluster.js';
-import { rateToText } from '../data/format.js';
-import { linkTo, parameter } from '../data/routing.js';
-import { Bar, Card, Code, Losses, Show } from '../ui/basics.js';
-import { Filter } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import type { Cluster, ViewProps } from '../data/cluster.ts';
+import { rateToText } from '../data/format.ts';
+import { linkTo, parameter } from '../data/routing.ts';
+import { Bar, Card, Code, Losses, Show } from '../ui/basics.tsx';
+import { Filter } from '../ui/forms.tsx';
+import { Table } from '../ui/table.tsx';
 
 /** The Topics page: the busiest topics, and the subscriptions with their counters. */
 export function Topics({ cluster, session }: ViewProps): VNode {

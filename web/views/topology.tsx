@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import type { SampledNode } from '../../src/console/cluster-sample.js';
-import type { LaneSummary } from '../../src/node/summary/api.js';
-import { slowLinkBytes, type Cluster, type ViewProps } from '../data/cluster.js';
-import { bytesToText, rateToText } from '../data/format.js';
-import { Badge, Card, Losses, Show } from '../ui/basics.js';
-import { Table } from '../ui/table.js';
+import type { SampledNode } from '../../src/console/cluster-sample.ts';
+import type { LaneSummary } from '../../src/node/summary/api.ts';
+import { slowLinkBytes, type Cluster, type ViewProps } from '../data/cluster.ts';
+import { bytesToText, rateToText } from '../data/format.ts';
+import { Badge, Card, Losses, Show } from '../ui/basics.tsx';
+import { Table } from '../ui/table.tsx';
 
 /**
  * One direction of the connection (link) between two nodes: the events that the node `from` sends to the node `node`.

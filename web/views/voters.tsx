@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import { address as addressOf } from '../data/addresses.js';
-import { post, useApi } from '../data/api.js';
-import { metricOf, type ViewProps } from '../data/cluster.js';
-import { bytesToText, numberToText } from '../data/format.js';
-import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
-import { Action } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import { address as addressOf } from '../data/addresses.ts';
+import { post, useApi } from '../data/api.ts';
+import { metricOf, type ViewProps } from '../data/cluster.ts';
+import { bytesToText, numberToText } from '../data/format.ts';
+import { Badge, Card, Code, Notice, Show } from '../ui/basics.tsx';
+import { Action } from '../ui/forms.tsx';
+import { Table } from '../ui/table.tsx';
 
 /**
  * The card of the Registry page that lists, adds and removes voters. The registry is the small store on which all nodes

@@ -1,8 +1,8 @@
 /** Finds the reports that another broker has acknowledged. */
 import { readFileSync } from 'node:fs';
 import { connect, type MqttClient } from 'mqtt';
-import { until } from '../../harness/clock.js';
-import { type Site, type System, toUrl } from './site.js';
+import { until } from '../../harness/clock.ts';
+import { type Site, type System, toUrl } from './site.ts';
 
 export const collector = { username: 'collector', password: 'pw-of-collector' };
 

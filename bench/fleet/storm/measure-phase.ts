@@ -1,10 +1,10 @@
 /** Disturbs a system, and watches the fleet until it is served again. */
-import { pause } from '../../harness/clock.js';
-import { CpuMeter } from '../../harness/cpu-meter.js';
-import type { Ending } from '../../plant/roaming-device.js';
-import type { Server } from './server.js';
-import type { StormFleet } from './storm-fleet.js';
-import type { PhaseName, StormOptions } from './storm-options.js';
+import { pause } from '../../harness/clock.ts';
+import { CpuMeter } from '../../harness/cpu-meter.ts';
+import type { Ending } from '../../plant/roaming-device.ts';
+import type { Server } from './server.ts';
+import type { StormFleet } from './storm-fleet.ts';
+import type { PhaseName, StormOptions } from './storm-options.ts';
 
 /** A running system with its devices. */
 export interface Scene {

@@ -2,12 +2,12 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { spawnServer } from '../../harness/broker.js';
-import { until } from '../../harness/clock.js';
-import { untilListening } from '../../harness/mosquitto.js';
-import { freePort, freePorts } from '../../harness/ports.js';
-import { collector, createCollector, untilReplicated } from './collector.js';
-import { execute, listLogins, type Site, type System, write } from './site.js';
+import { spawnServer } from '../../harness/broker.ts';
+import { until } from '../../harness/clock.ts';
+import { untilListening } from '../../harness/mosquitto.ts';
+import { freePort, freePorts } from '../../harness/ports.ts';
+import { collector, createCollector, untilReplicated } from './collector.ts';
+import { execute, listLogins, type Site, type System, write } from './site.ts';
 
 /** The directory with `rabbitmq-server`, its tools and `epmd`. The `PATH` is not searched, because Debian's wrapper changes the user. */
 const rabbitBin = process.env['RABBITMQ_BIN'];

@@ -1,8 +1,8 @@
 /** One process of a system, which the bench stops and starts again with the same data. */
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
-import { answers, spawnServer } from '../../harness/broker.js';
-import { until } from '../../harness/clock.js';
+import { answers, spawnServer } from '../../harness/broker.ts';
+import { until } from '../../harness/clock.ts';
 
 /** How to run it. */
 export interface ServerCommand {

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { rootDir } from '../../harness/paths.js';
-import { toLogin } from '../../plant/roaming-device.js';
-import type { Server, ServerCommand } from './server.js';
+import { rootDir } from '../../harness/paths.ts';
+import { toLogin } from '../../plant/roaming-device.ts';
+import type { Server, ServerCommand } from './server.ts';
 
 /** What a system is set up for. */
 export interface Site {

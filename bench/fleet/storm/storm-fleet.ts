@@ -1,7 +1,7 @@
 /** Devices that behave like common firmware, and what happens to them. */
 import type { SecureContext } from 'node:tls';
-import { type DeviceSetup, type Ending, RoamingDevice } from '../../plant/roaming-device.js';
-import type { Server } from './server.js';
+import { type DeviceSetup, type Ending, RoamingDevice } from '../../plant/roaming-device.ts';
+import type { Server } from './server.ts';
 
 /** What has happened in one phase. */
 export interface Tally {

@@ -1,8 +1,8 @@
 /** Turns the run of one system into result lines, with one case for each phase. */
-import { toStormCase } from '../../goals.js';
-import type { Sheet } from '../../harness/sheet.js';
-import type { PhaseFigures } from './measure-phase.js';
-import type { PhaseName, StormOptions, SystemName } from './storm-options.js';
+import { toStormCase } from '../../goals.ts';
+import type { Sheet } from '../../harness/sheet.ts';
+import type { PhaseFigures } from './measure-phase.ts';
+import type { PhaseName, StormOptions, SystemName } from './storm-options.ts';
 
 /** What is known of a system so far. It is filled during the run, so that a failure keeps the earlier phases. */
 export interface StormResult {

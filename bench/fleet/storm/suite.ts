@@ -1,8 +1,8 @@
 /** The section `storms` of the page: all nodes are killed and restarted, beside RabbitMQ. */
 import { spawnSync } from 'node:child_process';
-import { type Outcome, readLines } from '../../harness/lines.js';
-import { compiledPath, rootDir } from '../../harness/paths.js';
-import type { BenchOptions } from '../../options.js';
+import { type Outcome, readLines } from '../../harness/lines.ts';
+import { compiledPath, rootDir } from '../../harness/paths.ts';
+import type { BenchOptions } from '../../options.ts';
 
 /** RabbitMQ does not pass the phase `kill`, which would cost it the later ones. On a slow machine it also needs more than the default limit. */
 const flags = ['--systems', 'scalebus,rabbitmq', '--phases', 'blackout', '--limit', '180'];

@@ -2,16 +2,16 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { natsServer, syncedNatsServer } from '../../contenders.js';
-import { hasProgram, programVersion } from '../../harness/broker.js';
-import { missingServer } from '../../harness/needs.js';
-import { packageEntry } from '../../harness/paths.js';
-import { freePort, freePorts } from '../../harness/ports.js';
-import { productAndRule } from '../../plant/reports.js';
-import { collector, createCollector, untilReplicated } from './collector.js';
-import { configureRabbit, findMissingRabbit } from './rabbitmq.js';
-import { execute, listLogins, type Site, type System, toUrl, write } from './site.js';
-import type { SystemName } from './storm-options.js';
+import { natsServer, syncedNatsServer } from '../../contenders.ts';
+import { hasProgram, programVersion } from '../../harness/broker.ts';
+import { missingServer } from '../../harness/needs.ts';
+import { packageEntry } from '../../harness/paths.ts';
+import { freePort, freePorts } from '../../harness/ports.ts';
+import { productAndRule } from '../../plant/reports.ts';
+import { collector, createCollector, untilReplicated } from './collector.ts';
+import { configureRabbit, findMissingRabbit } from './rabbitmq.ts';
+import { execute, listLogins, type Site, type System, toUrl, write } from './site.ts';
+import type { SystemName } from './storm-options.ts';
 
 /** The part of a response of `/jsz` that describes the streams on that server. */
 interface JetStreamInfo {
@@ -35,7 +35,7 @@ export async function configureSystem(name: SystemName, site: Site): Promise<Sys
   if (name === 'rabbitmq') return configureRabbit(site, 'classic');
   if (name === 'rabbitmq-quorum') return configureRabbit(site, 'quorum');
   if (name === 'scalebus') return configureScalebus(name, dirname(packageEntry), site);
-  const built = await execute(process.execPath, ['--import', 'tsx', 'bench/fleet/storm/build-release.ts']);
+  const built = await execute(process.execPath, ['bench/fleet/storm/build-release.ts']);
   return configureScalebus(`scalebus-${basename(built)}`, join(built, 'dist'), site);
 }
 

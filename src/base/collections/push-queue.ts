@@ -1,4 +1,4 @@
-import type { ClusterError } from '../errors.js';
+import type { ClusterError } from '../errors.ts';
 
 /** A reader that waits for the next item. */
 interface PendingRead<T> {

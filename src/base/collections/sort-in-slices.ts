@@ -1,4 +1,4 @@
-import type { IsFull, Sliced } from '../time/slices.js';
+import type { IsFull, Sliced } from '../time/slices.ts';
 
 /** Number of items that are sorted without yielding. */
 const directSortLengthMax = 512;

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.js';
+import type { Clock } from '../clock.ts';
 
 /** The timeout is this multiple of the slowest recent response time. */
 const responseTimeFactor = 4;

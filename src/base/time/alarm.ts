@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, toMonotonicMs } from '../clock.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../clock.ts';
 
 /** A single timer that fires at the earliest of the requested times. */
 export class Alarm {

@@ -1,4 +1,4 @@
-import { drawUnit, type Random } from '../random.js';
+import { drawUnit, type Random } from '../random.ts';
 
 /** Exponential backoff: delays that double after each failure. */
 export interface Backoff {

@@ -6,8 +6,8 @@
  * The *machine* time is the raw system clock. `wallMs` is the time for timestamps, which is corrected only for gross
  * errors.
  */
-import { type Clock, toWallMs, type WallMs } from '../clock.js';
-import type { ClockCheck } from './clock-check.js';
+import { type Clock, toWallMs, type WallMs } from '../clock.ts';
+import type { ClockCheck } from './clock-check.ts';
 
 /** The `ClockCheck` of each clock that belongs to a running node. Any other clock is trusted. */
 export const clockChecks: WeakMap<object, ClockCheck> = new WeakMap();

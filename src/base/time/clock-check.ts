@@ -4,7 +4,7 @@
  * the waiting period after a jump, before the new time is trusted.
  */
 
-import type { Clock } from '../clock.js';
+import type { Clock } from '../clock.ts';
 
 /** Clocks that differ by at most this much agree, and a step of at most this size is not a jump. */
 const toleranceMs = 60_000;

@@ -1,4 +1,4 @@
-import { textToTime, timeToDate } from '../date-text.js';
+import { textToTime, timeToDate } from '../date-text.ts';
 
 /**
  * Converts a Unix time in seconds, milliseconds, microseconds or nanoseconds to milliseconds. The magnitude determines

@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../clock.js';
+import { after, type CancelTimer, type Clock } from '../clock.ts';
 
 /**
  * Calls `run` periodically until the timer is cancelled, which `run` itself may do. Calls missed while the process was

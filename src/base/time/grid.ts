@@ -3,7 +3,7 @@
  * .100, .200 and so on, no matter when they were set. Unrelated periodic tasks thus share their wakeups, which saves
  * CPU time and network writes.
  */
-import { type CancelTimer, type Clock, type MonotonicMs, setSharedTimer, toMonotonicMs } from '../clock.js';
+import { type CancelTimer, type Clock, type MonotonicMs, setSharedTimer, toMonotonicMs } from '../clock.ts';
 
 /**
  * Calls `run` once, when the wall clock next reaches a multiple of `periodMs` (a grid point). All callbacks of a grid

@@ -1,5 +1,5 @@
-import { payloadBytesMax } from '../limits.js';
-import type { Sliced, SliceQueue } from './slices.js';
+import { payloadBytesMax } from '../limits.ts';
+import type { Sliced, SliceQueue } from './slices.ts';
 
 interface PendingTask {
   readonly work: Sliced<void>;

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.js';
+import type { Clock } from '../clock.ts';
 
 /**
  * Returns a getter for a lazily created singleton per clock. Each node has its own clock, so all components of a node

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../collections/bounded-map.js';
+import { BoundedMap } from '../collections/bounded-map.ts';
 
 /**
  * A token bucket that starts full. To reject what exceeds the rate, use `take`. To throttle instead, use `spend` and

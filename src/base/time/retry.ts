@@ -3,13 +3,13 @@
  * so it is retried only if idempotent) or `final`. A retry budget is a token bucket for retries after overload errors.
  * While it is empty, those retries wait longer, so that they do not worsen the overload.
  */
-import type { Clock } from '../clock.js';
-import { classifyFailure, type FailureClass, isOverload } from '../failures.js';
-import { SeededRandom } from '../random.js';
-import { type Backoff, retryDelayMs } from './backoff.js';
-import { perClock } from './per-clock.js';
-import { RateLimit } from './rate-limit.js';
-import { type Listen, waitFor } from './waiting.js';
+import type { Clock } from '../clock.ts';
+import { classifyFailure, type FailureClass, isOverload } from '../failures.ts';
+import { SeededRandom } from '../random.ts';
+import { type Backoff, retryDelayMs } from './backoff.ts';
+import { perClock } from './per-clock.ts';
+import { RateLimit } from './rate-limit.ts';
+import { type Listen, waitFor } from './waiting.ts';
 
 /** Controls the delay between two attempts. */
 export interface RetryPace {

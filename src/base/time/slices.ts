@@ -3,7 +3,7 @@
  * it would delay gossip, calls and events. Such work is therefore written as a generator, and this file has the ways to
  * run one. A turn is one iteration of the event loop.
  */
-import type { Clock } from '../clock.js';
+import type { Clock } from '../clock.ts';
 
 /**
  * A long task, written as a generator so that it can pause. It yields after a few milliseconds of work (a slice), which

@@ -1,5 +1,5 @@
-import { readField } from '../errors.js';
-import { isTransient } from '../failures.js';
+import { readField } from '../errors.ts';
+import { isTransient } from '../failures.ts';
 
 /**
  * Grace period after a node starts. Nodes that start together wait for each other, and during this period such a wait

@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock } from '../clock.js';
-import { atGrid, nextOnGrid } from './grid.js';
+import type { CancelTimer, Clock } from '../clock.ts';
+import { atGrid, nextOnGrid } from './grid.ts';
 
 /** The periodic task that a `Ticker` runs. */
 export interface TickerTask {

@@ -1,6 +1,6 @@
-import { assert } from '../assert.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs, setSharedTimer } from '../clock.js';
-import { emptySlots } from '../collections/empty-slots.js';
+import { assert } from '../assert.ts';
+import { after, type CancelTimer, type Clock, type MonotonicMs, setSharedTimer } from '../clock.ts';
+import { emptySlots } from '../collections/empty-slots.ts';
 
 /**
  * An object with a deadline, such as a call. The four fields belong to the wheel: they start as `undefined`,

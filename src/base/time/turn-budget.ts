@@ -1,6 +1,6 @@
-import { after, type Clock } from '../clock.js';
-import { BoundedQueue } from '../collections/bounded-queue.js';
-import { endTurnWith } from './slices.js';
+import { after, type Clock } from '../clock.ts';
+import { BoundedQueue } from '../collections/bounded-queue.ts';
+import { endTurnWith } from './slices.ts';
 
 interface QueuedTask {
   readonly cost: number;

@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../clock.js';
+import type { Clock, MonotonicMs } from '../clock.ts';
 
 /**
  * A cached clock for hot paths. Reading the real clock takes at least 66 ns, and one chunk from a socket can start many

@@ -2,9 +2,9 @@
  * Helpers that let a long asynchronous loop give way to other events, so that the node stays responsive. A turn is one
  * iteration of the event loop.
  */
-import { SliceQueue } from './slices.js';
-import { nextTurn } from './waiting.js';
-import { after, type Clock } from '../clock.js';
+import { SliceQueue } from './slices.ts';
+import { nextTurn } from './waiting.ts';
+import { after, type Clock } from '../clock.ts';
 
 /** How long items are visited before the loop yields. */
 const turnMs = 0.5;

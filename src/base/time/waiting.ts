@@ -1,6 +1,6 @@
-import { after, type Clock } from '../clock.js';
-import { ClusterError } from '../errors.js';
-import type { Unlisten } from '../listeners.js';
+import { after, type Clock } from '../clock.ts';
+import { ClusterError } from '../errors.ts';
+import type { Unlisten } from '../listeners.ts';
 
 /** Subscribes to an event. It may call the listener synchronously, and may return a function that unsubscribes. */
 export type Listen = (listener: () => void) => Unlisten | void;

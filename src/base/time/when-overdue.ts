@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.ts';
 
 /**
  * Calls `onOverdue` once when the response of a peer is overdue at `at`, unless the timer is cancelled first. Bytes

@@ -1,7 +1,7 @@
 /** Helpers that the importers of all formats use to write bridge resources. */
 import { basename } from 'node:path';
 import { Scalar } from 'yaml';
-import { withoutUndefined } from '../../base/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.ts';
 
 /** Prints a note for the person who runs the import. */
 export type Note = (text: string) => void;

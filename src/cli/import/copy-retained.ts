@@ -1,17 +1,17 @@
-import { copierIdPrefix } from '../../cluster/access/system-names.js';
-import { type Address, addressToText, findAddress } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { CommandRuntime } from '../../host/commands/command.js';
-import { CommandFailure, exitCodes } from '../../host/commands/exit-code.js';
-import type { ClientMessage } from '../../io/mqtt/machine/client/client-packets.js';
-import { parseFilter, widestFilters } from '../../io/mqtt/machine/topic-filter.js';
-import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
-import { readCertificates } from '../../io/tls/certificates.js';
-import { TcpConnections } from '../../io/transport/tcp-connections.js';
-import { createTlsDialer } from '../../io/transport/tls-connections.js';
-import { RetainedClient } from './retained-client.js';
+import { copierIdPrefix } from '../../cluster/access/system-names.ts';
+import { type Address, addressToText, findAddress } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { CommandRuntime } from '../../host/commands/command.ts';
+import { CommandFailure, exitCodes } from '../../host/commands/exit-code.ts';
+import type { ClientMessage } from '../../io/mqtt/machine/client/client-packets.ts';
+import { parseFilter, widestFilters } from '../../io/mqtt/machine/topic-filter.ts';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
+import { readCertificates } from '../../io/tls/certificates.ts';
+import { TcpConnections } from '../../io/transport/tcp-connections.ts';
+import { createTlsDialer } from '../../io/transport/tls-connections.ts';
+import { RetainedClient } from './retained-client.ts';
 
 /** The arguments and flags of `scalebus retained copy`. */
 export interface CopyInput {

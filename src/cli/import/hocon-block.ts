@@ -1,6 +1,6 @@
-import { ClusterError } from '../../base/errors.js';
-import type { HoconObject, HoconValue } from './hocon.js';
-import type { SkippedSetting } from './import-format.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { HoconObject, HoconValue } from './hocon.ts';
+import type { SkippedSetting } from './import-format.ts';
 
 /**
  * Typed access to an object of a HOCON file. It tracks which fields were read, so that the import can report the others

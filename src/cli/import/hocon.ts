@@ -2,8 +2,8 @@
  * A parser for the subset of HOCON that NanoMQ reads. Existing HOCON libraries lose the line of a value, which the
  * import must report, and follow includes over the network.
  */
-import { ClusterError } from '../../base/errors.js';
-import type { SourceFile } from './import-format.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { SourceFile } from './import-format.ts';
 
 /** A value with its line number. Numbers and booleans remain strings, because a password may look like one. */
 export interface HoconValue {

@@ -1,6 +1,6 @@
-import { duration, fields, list, path } from '../../config/kinds.js';
-import { defineLocalCommand } from '../../host/commands/command.js';
-import { anyText, flag, json, toggle } from '../../host/operations/inputs.js';
+import { duration, fields, list, path } from '../../config/kinds.ts';
+import { defineLocalCommand } from '../../host/commands/command.ts';
+import { anyText, flag, json, toggle } from '../../host/operations/inputs.ts';
 
 /** The commands for migrating from another system. */
 export const importCommands = [
@@ -15,7 +15,7 @@ export const importCommands = [
     }),
     // `whyNoEndpoint` documents why the command has no endpoint in the HTTP API.
     whyNoEndpoint: 'It needs no node.',
-    run: async (work, input) => (await import('./import-file.js')).importFile(work, input),
+    run: async (work, input) => (await import('./import-file.ts')).importFile(work, input),
   }),
   defineLocalCommand({
     usage: 'retained copy <from> <to>',
@@ -34,6 +34,6 @@ export const importCommands = [
       json,
     }),
     whyNoEndpoint: 'It talks to the brokers as an MQTT client.',
-    run: async (work, input) => (await import('./copy-retained.js')).copyRetained(work, input),
+    run: async (work, input) => (await import('./copy-retained.ts')).copyRetained(work, input),
   }),
 ];

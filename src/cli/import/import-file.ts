@@ -2,12 +2,12 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
-import { ClusterError, errorText } from '../../base/errors.js';
-import type { CommandRuntime } from '../../host/commands/command.js';
-import { readFiles } from '../../io/nodejs/watched-files.js';
-import type { ImportFormat, SourceFiles } from './import-format.js';
-import { mosquittoFormat } from './mosquitto-format.js';
-import { nanomqFormat } from './nanomq-format.js';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import type { CommandRuntime } from '../../host/commands/command.ts';
+import { readFiles } from '../../io/nodejs/watched-files.ts';
+import type { ImportFormat, SourceFiles } from './import-format.ts';
+import { mosquittoFormat } from './mosquitto-format.ts';
+import { nanomqFormat } from './nanomq-format.ts';
 
 /** The supported formats. A new format needs only an entry here. */
 const formats: readonly ImportFormat[] = [mosquittoFormat, nanomqFormat];

@@ -1,8 +1,8 @@
-import { addressToText, findAddress } from '../../base/address.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { allocateName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
-import type { ConfLine, ConfSection } from './mosquitto-lines.js';
+import { addressToText, findAddress } from '../../base/address.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.ts';
+import { allocateName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.ts';
+import type { ConfLine, ConfSection } from './mosquitto-lines.ts';
 
 /**
  * Converts a `connection` section of a mosquitto.conf to a bridge resource, for `scalebus import`. The bridge gets a

@@ -1,12 +1,12 @@
 import { basename } from 'node:path';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { readLines } from '../../features/broker/access/file-lines.js';
-import type { ImportResult, ImportFormat } from './import-format.js';
-import { convertBridge } from './mosquitto-bridge.js';
-import { type ConfLine, ConfSection, readConfLines } from './mosquitto-lines.js';
-import { convertListener, type ImportedListener } from './mosquitto-listener.js';
-import { accessOptions, findReason, isBridgeOption, listenerOptions } from './mosquitto-options.js';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { readLines } from '../../features/broker/access/file-lines.ts';
+import type { ImportResult, ImportFormat } from './import-format.ts';
+import { convertBridge } from './mosquitto-bridge.ts';
+import { type ConfLine, ConfSection, readConfLines } from './mosquitto-lines.ts';
+import { convertListener, type ImportedListener } from './mosquitto-listener.ts';
+import { accessOptions, findReason, isBridgeOption, listenerOptions } from './mosquitto-options.ts';
 
 /**
  * Converts the config file of mosquitto 2, for `scalebus import`. The result is `scalebus.yaml`, with the options of

@@ -1,7 +1,7 @@
 import { dirname, join, resolve } from 'node:path';
-import { ClusterError } from '../../base/errors.js';
-import { readLines } from '../../features/broker/access/file-lines.js';
-import type { SkippedSetting, SourceFile, SourceFiles } from './import-format.js';
+import { ClusterError } from '../../base/errors.ts';
+import { readLines } from '../../features/broker/access/file-lines.ts';
+import type { SkippedSetting, SourceFile, SourceFiles } from './import-format.ts';
 
 /** One option of a mosquitto.conf. Each method that reads its value throws `invalid-options` with the file and line. */
 export class ConfLine {

@@ -1,6 +1,6 @@
-import { addressToText, findAddress } from '../../base/address.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { ConfLine, ConfSection } from './mosquitto-lines.js';
+import { addressToText, findAddress } from '../../base/address.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { ConfLine, ConfSection } from './mosquitto-lines.ts';
 
 /** A listener in the form of a scalebus config file. */
 export interface ImportedListener {

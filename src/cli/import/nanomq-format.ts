@@ -1,11 +1,11 @@
 import { dirname, resolve } from 'node:path';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { allocateName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
-import { HoconBlock } from './hocon-block.js';
-import { readHocon } from './hocon.js';
-import type { ImportResult, ImportFormat, SourceFile } from './import-format.js';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.ts';
+import { allocateName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.ts';
+import { HoconBlock } from './hocon-block.ts';
+import { readHocon } from './hocon.ts';
+import type { ImportResult, ImportFormat, SourceFile } from './import-format.ts';
 
 /** Imports the MQTT bridges of a NanoMQ config file in HOCON. */
 export const nanomqFormat: ImportFormat = {

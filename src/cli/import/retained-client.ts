@@ -1,15 +1,15 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { Listeners } from '../../base/listeners.js';
-import { waitFor } from '../../base/time/waiting.js';
-import { ClientConnection } from '../../io/mqtt/client-connection.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import { waitFor } from '../../base/time/waiting.ts';
+import { ClientConnection } from '../../io/mqtt/client-connection.ts';
 import {
   type ClientLogin,
   type ClientMessage,
   describeServerCode,
-} from '../../io/mqtt/machine/client/client-packets.js';
-import type { PublishPacket } from '../../io/mqtt/machine/packets.js';
-import type { Connection } from '../../io/transport/connections.js';
+} from '../../io/mqtt/machine/client/client-packets.ts';
+import type { PublishPacket } from '../../io/mqtt/machine/packets.ts';
+import type { Connection } from '../../io/transport/connections.ts';
 
 export interface RetainedClientDeps {
   readonly clock: Clock;

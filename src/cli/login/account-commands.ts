@@ -1,10 +1,10 @@
-import { fields, list } from '../../config/kinds.js';
-import { ClusterError } from '../../base/errors.js';
-import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.js';
-import { anyText, flag } from '../../host/operations/inputs.js';
-import type { FeatureEntry } from '../../host/operations/operation.js';
-import { apply, diff } from '../../state/resources/api/resource-changes.js';
-import { permissionFlags } from './login-commands.js';
+import { fields, list } from '../../config/kinds.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.ts';
+import { anyText, flag } from '../../host/operations/inputs.ts';
+import type { FeatureEntry } from '../../host/operations/operation.ts';
+import { apply, diff } from '../../state/resources/api/resource-changes.ts';
+import { permissionFlags } from './login-commands.ts';
 
 /** The commands that set passwords. */
 export const accountCommands: readonly FeatureEntry[] = [

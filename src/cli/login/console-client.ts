@@ -2,12 +2,12 @@ import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { readVariable } from '../../config/settings.js';
-import { isLoopbackHost } from '../../base/address.js';
-import { ClusterError, errorText, isErrorCode, readField } from '../../base/errors.js';
-import { waitMaxMs } from '../../base/limits.js';
-import type { Terminal } from '../../host/commands/terminal.js';
-import type { Login } from './saved-login.js';
+import { readVariable } from '../../config/settings.ts';
+import { isLoopbackHost } from '../../base/address.ts';
+import { ClusterError, errorText, isErrorCode, readField } from '../../base/errors.ts';
+import { waitMaxMs } from '../../base/limits.ts';
+import type { Terminal } from '../../host/commands/terminal.ts';
+import type { Login } from './saved-login.ts';
 
 /**
  * Time added to the timeout of a request. The console uses the same timeout as the command, and its error is more

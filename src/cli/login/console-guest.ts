@@ -1,12 +1,12 @@
-import { base64ToBytes } from '../../base/base64.js';
-import { readField } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
-import type { GuestCallOptions, GuestNode } from '../../host/commands/guest-node.js';
-import type { Terminal } from '../../host/commands/terminal.js';
-import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { guestContract } from '../../node/guests/guest-contract.js';
-import { openClient } from './console-client.js';
-import type { Login } from './saved-login.js';
+import { base64ToBytes } from '../../base/base64.ts';
+import { readField } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
+import type { GuestCallOptions, GuestNode } from '../../host/commands/guest-node.ts';
+import type { Terminal } from '../../host/commands/terminal.ts';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
+import { guestContract } from '../../node/guests/guest-contract.ts';
+import { openClient } from './console-client.ts';
+import type { Login } from './saved-login.ts';
 
 /**
  * Lets commands run with a login instead of the cluster key. Commands are written against a *guest*, a client that

@@ -1,19 +1,19 @@
 import { rmSync } from 'node:fs';
-import { duration, fields, having, list } from '../../config/kinds.js';
-import type { TokenInfo } from '../../node/logins/api-tokens.js';
-import { timeToText } from '../../base/date-text.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { textToBytes } from '../../base/text.js';
+import { duration, fields, having, list } from '../../config/kinds.ts';
+import type { TokenInfo } from '../../node/logins/api-tokens.ts';
+import { timeToText } from '../../base/date-text.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { textToBytes } from '../../base/text.ts';
 import {
   defineGroup,
   defineLocalCommand,
   defineNodeCommand,
   type CommandRuntime,
-} from '../../host/commands/command.js';
-import { anyText, flag, json } from '../../host/operations/inputs.js';
-import type { FeatureEntry } from '../../host/operations/operation.js';
-import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
-import { loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from './saved-login.js';
+} from '../../host/commands/command.ts';
+import { anyText, flag, json } from '../../host/operations/inputs.ts';
+import type { FeatureEntry } from '../../host/operations/operation.ts';
+import { checkEncrypted, ConsoleClient, openClient } from './console-client.ts';
+import { loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from './saved-login.ts';
 
 /** A token that was just created. `missingRights` lists requested permissions that its account does not have. */
 type NewToken = TokenInfo & { readonly token: string; readonly missingRights?: readonly string[] };

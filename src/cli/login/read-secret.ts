@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError } from '../../base/errors.ts';
 
 /** The unread lines of standard input, if it is not a terminal. Each secret takes one line. */
 let pipedLines: Promise<string[]> | undefined;

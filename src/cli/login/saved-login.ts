@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Variables } from '../../config/field.js';
-import { readVariable } from '../../config/settings.js';
-import { ClusterError, readField } from '../../base/errors.js';
+import type { Variables } from '../../config/field.ts';
+import { readVariable } from '../../config/settings.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
 
 /**
  * The URL of a *console*, the web server of a node, and the API token for it. With a login, commands go through that

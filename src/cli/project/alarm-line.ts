@@ -1,5 +1,5 @@
-import { readField } from '../../base/errors.js';
-import { escapeControls } from '../../base/log-text.js';
+import { readField } from '../../base/errors.ts';
+import { escapeControls } from '../../base/log-text.ts';
 
 /**
  * Returns the line that `dev` prints for an event below `/alarm`, or `undefined` if the event is not a change of an

@@ -1,4 +1,4 @@
-import { isSupervised } from '../../io/transport/socket-listening.js';
+import { isSupervised } from '../../io/transport/socket-listening.ts';
 
 /** The variable in which `scalebus dev` passes its process id to the processes that it starts. */
 export const devChildVariable = 'SCALEBUS_DEV_CHILD';

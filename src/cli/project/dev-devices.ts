@@ -1,17 +1,17 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { count, fields, list, text } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
-import { productsWire, putWire } from '../../features/devices/operations.js';
-import type { DeviceSimulation } from '../../features/devices/simulated/device-simulation.js';
-import { simulationFields } from '../../features/devices/simulated/options.js';
-import { simulateDevices } from '../../features/devices/simulated/simulate-devices.js';
-import type { GuestCommandRuntime } from '../../host/commands/command.js';
-import { importModule, moduleError } from '../../host/commands/import-module.js';
-import { fingerprintOf } from './file-stamps.js';
-import { layout } from './project-layout.js';
+import { count, fields, list, text } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { productsWire, putWire } from '../../features/devices/operations.ts';
+import type { DeviceSimulation } from '../../features/devices/simulated/device-simulation.ts';
+import { simulationFields } from '../../features/devices/simulated/options.ts';
+import { simulateDevices } from '../../features/devices/simulated/simulate-devices.ts';
+import type { GuestCommandRuntime } from '../../host/commands/command.ts';
+import { importModule, moduleError } from '../../host/commands/import-module.ts';
+import { fingerprintOf } from './file-stamps.ts';
+import { layout } from './project-layout.ts';
 
 const { everyMs, eventEveryMs, behavior } = simulationFields.shape;
 /**

@@ -1,13 +1,13 @@
-import { ClusterError, errorText } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { after } from '../../base/clock.js';
-import { startGraceMs } from '../../base/time/start-grace.js';
-import type { GuestCommandRuntime } from '../../host/commands/command.js';
-import type { Terminal } from '../../host/commands/terminal.js';
-import { connectGuest } from '../../node/guests/connect-guest.js';
-import { createCommandRuntime } from '../command-work.js';
-import { checkPorts, type NodePlan, readNodePlan } from './node-plan.js';
-import { checkInChildProcess, NodeProcess } from './node-process.js';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { after } from '../../base/clock.ts';
+import { startGraceMs } from '../../base/time/start-grace.ts';
+import type { GuestCommandRuntime } from '../../host/commands/command.ts';
+import type { Terminal } from '../../host/commands/terminal.ts';
+import { connectGuest } from '../../node/guests/connect-guest.ts';
+import { createCommandRuntime } from '../command-work.ts';
+import { checkPorts, type NodePlan, readNodePlan } from './node-plan.ts';
+import { checkInChildProcess, NodeProcess } from './node-process.ts';
 
 /** Delay before a node that has exited is restarted. It is long enough to see what the other nodes do without it. */
 const restartDelayMs = 15_000;

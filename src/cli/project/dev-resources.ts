@@ -1,13 +1,13 @@
-import { findYamlWarnings } from '../../config/yaml-warnings.js';
-import type { GuestCommandRuntime } from '../../host/commands/command.js';
-import type { NodeReport, ResourceInfo } from '../../state/resources/api.js';
-import { apply } from '../../state/resources/api/resource-changes.js';
-import { readResourceFiles } from '../../state/resources/api/resource-files.js';
-import { commitToLines, reportToLines } from '../../state/resources/commands/resource-lines.js';
-import { resourceWires } from '../../state/resources/operations.js';
-import { readSources } from '../../state/resources/read-sources.js';
-import { tenantOf } from '../../state/resources/stored-resource.js';
-import { layout, listYamlFiles } from './project-layout.js';
+import { findYamlWarnings } from '../../config/yaml-warnings.ts';
+import type { GuestCommandRuntime } from '../../host/commands/command.ts';
+import type { NodeReport, ResourceInfo } from '../../state/resources/api.ts';
+import { apply } from '../../state/resources/api/resource-changes.ts';
+import { readResourceFiles } from '../../state/resources/api/resource-files.ts';
+import { commitToLines, reportToLines } from '../../state/resources/commands/resource-lines.ts';
+import { resourceWires } from '../../state/resources/operations.ts';
+import { readSources } from '../../state/resources/read-sources.ts';
+import { tenantOf } from '../../state/resources/stored-resource.ts';
+import { layout, listYamlFiles } from './project-layout.ts';
 
 const readyMaxMs = 20_000;
 

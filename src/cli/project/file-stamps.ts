@@ -1,6 +1,6 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { readField } from '../../base/errors.js';
+import { readField } from '../../base/errors.ts';
 
 /** Names that are not watched: hidden files, packages, tests, and the temporary files of editors. */
 const ignored = /^[.#]|~$|\.(sw.|tmp|bak)$|___$|^node_modules$|^\d+$|\.test\.\w+$/;

@@ -2,12 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
-import { isRecord } from '../../config/field-errors.js';
-import { ClusterError, errorText, readField } from '../../base/errors.js';
-import { fileMode, directoryMode } from '../../io/nodejs/private-directory.js';
-import { createNodeFiles } from './node-templates.js';
-import { findNodeFiles, layout } from './project-layout.js';
-import { sampleFiles } from './sample-files.js';
+import { isRecord } from '../../config/field-errors.ts';
+import { ClusterError, errorText, readField } from '../../base/errors.ts';
+import { fileMode, directoryMode } from '../../io/nodejs/private-directory.ts';
+import { createNodeFiles } from './node-templates.ts';
+import { findNodeFiles, layout } from './project-layout.ts';
+import { sampleFiles } from './sample-files.ts';
 
 /** Number of random bytes in each secret. Passwords are shorter, because people may have to type them. */
 const secretBytes = { 'cluster-key': 32, 'data-key': 32, 'admin-password': 12, 'operator-password': 12 };

@@ -1,9 +1,9 @@
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
-import type { Variables } from '../../config/field.js';
-import { type Address, addressToText, findAddress } from '../../base/address.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { type NodeConfig, resolveNodeConfig } from '../node-config.js';
+import type { Variables } from '../../config/field.ts';
+import { type Address, addressToText, findAddress } from '../../base/address.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { type NodeConfig, resolveNodeConfig } from '../node-config.ts';
 
 /** An address that a node listens on. */
 export interface NodePort extends Address {

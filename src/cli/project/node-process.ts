@@ -1,13 +1,13 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { isRecord } from '../../config/field-errors.js';
-import { must } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import type { Terminal } from '../../host/commands/terminal.js';
-import { devChildVariable, devStopMaxMs } from './dev-child.js';
-import type { NodePlan } from './node-plan.js';
+import { isRecord } from '../../config/field-errors.ts';
+import { must } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import type { Terminal } from '../../host/commands/terminal.ts';
+import { devChildVariable, devStopMaxMs } from './dev-child.ts';
+import type { NodePlan } from './node-plan.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

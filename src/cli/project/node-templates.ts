@@ -1,4 +1,4 @@
-import { layout } from './project-layout.js';
+import { layout } from './project-layout.ts';
 
 const names = ['a', 'b', 'c'];
 const addresses = `[${names.map((_, at) => `127.0.0.1:${7700 + at}`).join(', ')}]`;

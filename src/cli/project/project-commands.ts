@@ -1,6 +1,6 @@
-import { choice, fields } from '../../config/kinds.js';
-import { defineLocalCommand } from '../../host/commands/command.js';
-import { flag } from '../../host/operations/inputs.js';
+import { choice, fields } from '../../config/kinds.ts';
+import { defineLocalCommand } from '../../host/commands/command.ts';
+import { flag } from '../../host/operations/inputs.ts';
 
 /** `scalebus init` and `scalebus dev`. Both work in the current directory. */
 export const projectCommands = [
@@ -17,7 +17,7 @@ export const projectCommands = [
     // `whyNoEndpoint` documents why the command has no endpoint in the HTTP API.
     whyNoEndpoint: 'It needs no node.',
     run: async ({ terminal }, { nodes }) => {
-      const { initProject } = await import('./init-project.js');
+      const { initProject } = await import('./init-project.ts');
       for (const line of initProject('.', nodes)) terminal.line(line);
     },
   }),
@@ -25,6 +25,6 @@ export const projectCommands = [
     usage: 'dev',
     summary: 'run this project with simulated devices, and apply files as you save them',
     whyNoEndpoint: 'It starts nodes on this machine.',
-    run: async ({ terminal }) => (await import('./run-dev.js')).runDev(terminal),
+    run: async ({ terminal }) => (await import('./run-dev.ts')).runDev(terminal),
   }),
 ];

@@ -2,7 +2,7 @@
  * The sample project that `scalebus init` writes: a boiler product with a rule, a history, accounts, a service with its
  * test, and simulated devices.
  */
-import { layout } from './project-layout.js';
+import { layout } from './project-layout.ts';
 
 const schemaLine = '# yaml-language-server: $schema=../node_modules/scalebus/dist/schemas/resources.json';
 

@@ -1,7 +1,7 @@
-import type { ContractMethods, MethodDefinition, MethodInput, ServiceContract } from '../../cluster/rpc/contract.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
-import type { History } from '../../features/history/api.js';
+import type { ContractMethods, MethodDefinition, MethodInput, ServiceContract } from '../../cluster/rpc/contract.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
+import type { History } from '../../features/history/api.ts';
 
 /** `closed` is final: after `close()`, or when the node refuses the login. */
 export type BrowserState = 'connected' | 'reconnecting' | 'closed';

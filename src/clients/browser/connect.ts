@@ -1,21 +1,21 @@
-import type { BusEvent } from '../../cluster/bus/api.js';
-import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.js';
-import { base64ToBytes } from '../../base/base64.js';
-import type { CancelToken } from '../../base/cancel.js';
-import { closableGenerator, readUntil } from '../../base/closable-items.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { checkFunction, checkOptionNames, optionError } from '../../base/option-checks.js';
-import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.ts';
+import { base64ToBytes } from '../../base/base64.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import { closableGenerator, readUntil } from '../../base/closable-items.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { checkFunction, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
 import type {
   BrowserCallOptions,
   BrowserClient,
   BrowserOptions,
   BrowserService,
   BrowserState,
-} from './client-types.js';
-import { requestStream, requestOnce } from './exchanges.js';
-import { createHistory } from './history.js';
-import { SocketLink } from './socket-link.js';
+} from './client-types.ts';
+import { requestStream, requestOnce } from './exchanges.ts';
+import { createHistory } from './history.ts';
+import { SocketLink } from './socket-link.ts';
 
 /**
  * Connects to the console of a node, or to the first of several that responds. A URL may be relative to the page.

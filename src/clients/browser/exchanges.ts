@@ -2,10 +2,10 @@
  * The requests of the browser client on its WebSocket, with their timeouts and cancellation. Streams have flow control:
  * the node sends only as many items as the client has granted *credit* for.
  */
-import type { CancelToken } from '../../base/cancel.js';
-import { ClusterError } from '../../base/errors.js';
-import type { BrowserCallOptions } from './client-types.js';
-import type { Receiver, SocketLink } from './socket-link.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { BrowserCallOptions } from './client-types.ts';
+import type { Receiver, SocketLink } from './socket-link.ts';
 
 /** Time added to the local timeout, so that the node's own timeout, whose error is more informative, fires first. */
 const graceMs = 1000;

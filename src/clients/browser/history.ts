@@ -1,12 +1,12 @@
-import { defineService, call, stream } from '../../cluster/rpc/contract.js';
+import { defineService, call, stream } from '../../cluster/rpc/contract.ts';
 import type {
   HistoryAnswer,
   HistoryEntry,
   HistoryPage,
   HistoryPoint,
   HistoryRange,
-} from '../../features/history/api.js';
-import type { BrowserCallOptions, BrowserClient } from './client-types.js';
+} from '../../features/history/api.ts';
+import type { BrowserCallOptions, BrowserClient } from './client-types.ts';
 
 const timeoutMs = 60_000;
 

@@ -1,5 +1,5 @@
 /** The client for browsers and other runtimes with a WebSocket. It has no dependencies. */
-export { type DefinedEvent, defineEvent, type EventDefinition } from '../../cluster/bus/define-event.js';
+export { type DefinedEvent, defineEvent, type EventDefinition } from '../../cluster/bus/define-event.ts';
 export {
   call,
   defineService,
@@ -7,10 +7,10 @@ export {
   oneWay,
   type ServiceContract,
   stream,
-} from '../../cluster/rpc/contract.js';
-export { type DefinedError, defineError, type ErrorDefinition } from '../../cluster/rpc/define-error.js';
-export { ClusterError, type ErrorCode } from '../../base/errors.js';
-export type { BusEvent, Receipt } from '../../cluster/bus/api.js';
+} from '../../cluster/rpc/contract.ts';
+export { type DefinedError, defineError, type ErrorDefinition } from '../../cluster/rpc/define-error.ts';
+export { ClusterError, type ErrorCode } from '../../base/errors.ts';
+export type { BusEvent, Receipt } from '../../cluster/bus/api.ts';
 export type {
   HistoryAnswer,
   HistoryEntry,
@@ -19,8 +19,8 @@ export type {
   HistoryPoint,
   HistoryQuery,
   HistorySelection,
-} from '../../features/history/api.js';
-export { connect } from './connect.js';
+} from '../../features/history/api.ts';
+export { connect } from './connect.ts';
 export type {
   BrowserCallOptions,
   BrowserClient,
@@ -28,4 +28,4 @@ export type {
   BrowserService,
   BrowserState,
   BrowserSubscription,
-} from './client-types.js';
+} from './client-types.ts';

@@ -1,6 +1,6 @@
-import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base/errors.js';
-import { plainObjectToJson } from '../../base/plain-json.js';
-import type { WebSocketLike } from './client-types.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base/errors.ts';
+import { plainObjectToJson } from '../../base/plain-json.ts';
+import type { WebSocketLike } from './client-types.ts';
 
 /** A message from the node. */
 export interface NodeMessage {

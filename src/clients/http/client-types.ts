@@ -1,10 +1,10 @@
-import type { CurrentGroupStrategy, PublishOptions, Receipt } from '../../cluster/bus/api.js';
-import type { Duration } from '../../config/units.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { JobInfo, JobOptions, JobStart, NewJobRun, TypedJobStart } from '../../features/jobs/api.js';
-import type { JobContract } from '../../features/jobs/define-job.js';
-import type { WorkTask } from '../../features/workers/api.js';
-import type { AppendOptions, AppendReceipt, ConsumerOptions } from '../../state/streams/api.js';
+import type { CurrentGroupStrategy, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
+import type { Duration } from '../../config/units.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { JobInfo, JobOptions, JobStart, NewJobRun, TypedJobStart } from '../../features/jobs/api.ts';
+import type { JobContract } from '../../features/jobs/define-job.ts';
+import type { WorkTask } from '../../features/workers/api.ts';
+import type { AppendOptions, AppendReceipt, ConsumerOptions } from '../../state/streams/api.ts';
 
 /** Options of `createClient`. */
 export interface ClusterClientOptions {

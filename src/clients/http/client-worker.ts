@@ -1,17 +1,17 @@
-import { onAbort } from '../../base/abort-listener.js';
-import { toErrorRecord } from '../../base/error-record.js';
-import { ClusterError, readField, withoutCode } from '../../base/errors.js';
-import { checkFunction, checkOptionNames } from '../../base/option-checks.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { every } from '../../base/time/every.js';
-import { sleep } from '../../base/time/waiting.js';
-import { createNodeRandom } from '../../io/nodejs/node-random.js';
-import { codeToResultError } from '../../features/jobs/api/machine/discarded-result.js';
-import { findRequestedRetry } from '../../features/jobs/api/job-errors.js';
-import type { SettledTask, WorkTask } from '../../features/workers/api.js';
-import type { ClientTask, WorkOptions, WorkRequest } from './client-types.js';
-import { bodyToError, type ConsoleRequests, toBody } from './console-requests.js';
-import { toFailureFields } from './failure-fields.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import { toErrorRecord } from '../../base/error-record.ts';
+import { ClusterError, readField, withoutCode } from '../../base/errors.ts';
+import { checkFunction, checkOptionNames } from '../../base/option-checks.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { every } from '../../base/time/every.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { createNodeRandom } from '../../io/nodejs/node-random.ts';
+import { codeToResultError } from '../../features/jobs/api/machine/discarded-result.ts';
+import { findRequestedRetry } from '../../features/jobs/api/job-errors.ts';
+import type { SettledTask, WorkTask } from '../../features/workers/api.ts';
+import type { ClientTask, WorkOptions, WorkRequest } from './client-types.ts';
+import { bodyToError, type ConsoleRequests, toBody } from './console-requests.ts';
+import { toFailureFields } from './failure-fields.ts';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 /**

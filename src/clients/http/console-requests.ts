@@ -1,10 +1,10 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError, errorText, isErrorCode, readField } from '../../base/errors.js';
-import { checkInteger, checkOptionNames, optionError } from '../../base/option-checks.js';
-import { toJson } from '../../base/plain-json.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { sleep } from '../../base/time/waiting.js';
-import type { ClusterClientOptions } from './client-types.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError, errorText, isErrorCode, readField } from '../../base/errors.ts';
+import { checkInteger, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import type { ClusterClientOptions } from './client-types.ts';
 
 /** Idle timeout of an event stream. The node sends a comment every 15 s. */
 const idleTimeoutMs = 45_000;

@@ -1,12 +1,12 @@
-import { markAsMayHaveRun, ClusterError, withoutCode } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { utf8Length } from '../../base/text.js';
-import type { JobStart } from '../../features/jobs/api.js';
-import type { JobContract } from '../../features/jobs/define-job.js';
-import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
-import type { ClusterClient, ClusterClientOptions } from './client-types.js';
-import { ClientWorker } from './client-worker.js';
-import { ConsoleRequests, toBody } from './console-requests.js';
+import { markAsMayHaveRun, ClusterError, withoutCode } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { utf8Length } from '../../base/text.ts';
+import type { JobStart } from '../../features/jobs/api.ts';
+import type { JobContract } from '../../features/jobs/define-job.ts';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
+import type { ClusterClient, ClusterClientOptions } from './client-types.ts';
+import { ClientWorker } from './client-worker.ts';
+import { ConsoleRequests, toBody } from './console-requests.ts';
 
 /** Limits of one request to a console. The rest of its 1 MiB is reserved for the name of the job. */
 const [batchRunsMax, batchBytesMax] = [10_000, 1_000_000];

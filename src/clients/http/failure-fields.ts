@@ -1,5 +1,5 @@
-import { toErrorRecord } from '../../base/error-record.js';
-import { findRequestedRetry } from '../../features/jobs/api/job-errors.js';
+import { toErrorRecord } from '../../base/error-record.ts';
+import { findRequestedRetry } from '../../features/jobs/api/job-errors.ts';
 
 /** The fields of a `work/settle` entry that describe a thrown value beyond its message. Nodes of 0.3.0 reject them. */
 export function toFailureFields(thrown: unknown): Readonly<Record<string, unknown>> {

@@ -1,9 +1,9 @@
 import { Inject, SetMetadata } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
-import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.js';
-import type { RegisterOptions, ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import type { SubscribeOptions } from '../../cluster/bus/api.js';
-import type { DefinedEvent, EventDefinition } from '../../cluster/bus/define-event.js';
+import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.ts';
+import type { RegisterOptions, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import type { SubscribeOptions } from '../../cluster/bus/api.ts';
+import type { DefinedEvent, EventDefinition } from '../../cluster/bus/define-event.ts';
 
 /** The injection token of the `ClusterNode`. */
 export const nodeToken = 'scalebus:node';

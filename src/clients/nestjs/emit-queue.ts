@@ -1,8 +1,8 @@
-import type { Clock } from '../../base/clock.js';
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import { ClusterError } from '../../base/errors.js';
-import { every } from '../../base/time/every.js';
-import { captureContext } from '../../io/nodejs/async-context.js';
+import type { Clock } from '../../base/clock.ts';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { every } from '../../base/time/every.ts';
+import { captureContext } from '../../io/nodejs/async-context.ts';
 
 /**
  * Limits the unconfirmed events of one `ScalebusClient`, and lets further ones wait in order. The bus drops what does

@@ -2,9 +2,9 @@ import { AsyncResource } from 'node:async_hooks';
 import { HttpException } from '@nestjs/common';
 import { type ApplicationConfig, type DiscoveryService, ExternalContextCreator } from '@nestjs/core';
 import { isObservable } from 'rxjs';
-import { withOverflow } from '../../cluster/rpc/sources.js';
-import { ClusterError, type ErrorCode } from '../../base/errors.js';
-import { EnhancerHints } from './enhancer-hints.js';
+import { withOverflow } from '../../cluster/rpc/sources.ts';
+import { ClusterError, type ErrorCode } from '../../base/errors.ts';
+import { EnhancerHints } from './enhancer-hints.ts';
 
 /** A method that is bound to its provider. */
 export type Handler = (...args: unknown[]) => unknown;

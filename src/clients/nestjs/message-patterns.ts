@@ -3,8 +3,8 @@
  * `@MessagePattern` becomes a service with the one streaming method `send`, and an `@EventPattern` becomes a topic.
  */
 import { createHash } from 'node:crypto';
-import { defineService, type MethodDefinition, type ServiceContract, stream } from '../../cluster/rpc/contract.js';
-import { topicSegment } from '../../base/topic.js';
+import { defineService, type MethodDefinition, type ServiceContract, stream } from '../../cluster/rpc/contract.ts';
+import { topicSegment } from '../../base/topic.ts';
 
 /**
  * One response to a message. An error is sent as an item too, so that the caller gets the value of NestJS's exception

@@ -1,4 +1,4 @@
-import type { FeatureHost } from '../../host/feature.js';
+import type { FeatureHost } from '../../host/feature.ts';
 
 /** The part of Node.js's `ServerResponse` that is used here. */
 interface ServerResponse {

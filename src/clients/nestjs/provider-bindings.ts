@@ -1,14 +1,14 @@
 import { types } from 'node:util';
 import type { DiscoveryService, HttpAdapterHost } from '@nestjs/core';
-import type { SubscribeOptions } from '../../cluster/bus/api.js';
-import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
-import { ClusterError } from '../../base/errors.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import { burstQueueMax } from './burst-queue.js';
-import { type Binding, bindingsOf } from './decorators.js';
-import type { Enhancers, Handler, Target } from './enhancers.js';
-import { OpenRequests } from './open-requests.js';
+import type { SubscribeOptions } from '../../cluster/bus/api.ts';
+import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { ClusterNode } from '../../node/cluster-node.ts';
+import { burstQueueMax } from './burst-queue.ts';
+import { type Binding, bindingsOf } from './decorators.ts';
+import type { Enhancers, Handler, Target } from './enhancers.ts';
+import { OpenRequests } from './open-requests.ts';
 
 /**
  * Registers the providers and controllers of a NestJS application with the node, and ends their handlers at shutdown. A

@@ -1,11 +1,11 @@
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
 import { defer, firstValueFrom } from 'rxjs';
-import { ClusterError } from '../../base/errors.js';
-import { utf8Length } from '../../base/text.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import { EmitQueue } from './emit-queue.js';
-import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
+import { ClusterError } from '../../base/errors.ts';
+import { utf8Length } from '../../base/text.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import type { ClusterNode } from '../../node/cluster-node.ts';
+import { EmitQueue } from './emit-queue.ts';
+import { patternToContract, patternToTopic, toJsonData } from './message-patterns.ts';
 
 /** Options of `ScalebusClient`. */
 export interface ScalebusClientOptions {

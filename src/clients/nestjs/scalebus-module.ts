@@ -6,15 +6,15 @@ import {
   HttpAdapterHost,
   ModulesContainer,
 } from '@nestjs/core';
-import type { ServiceContract } from '../../cluster/rpc/contract.js';
-import type { ClientOptions } from '../../cluster/rpc/rpc-manager.js';
-import { ClusterError } from '../../base/errors.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import { createNode } from '../../node/create-node.js';
-import type { NodeOptions } from '../../node/options/node-options.js';
-import { clientToken, nodeToken } from './decorators.js';
-import { Enhancers } from './enhancers.js';
-import { ProviderBindings } from './provider-bindings.js';
+import type { ServiceContract } from '../../cluster/rpc/contract.ts';
+import type { ClientOptions } from '../../cluster/rpc/rpc-manager.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { ClusterNode } from '../../node/cluster-node.ts';
+import { createNode } from '../../node/create-node.ts';
+import type { NodeOptions } from '../../node/options/node-options.ts';
+import { clientToken, nodeToken } from './decorators.ts';
+import { Enhancers } from './enhancers.ts';
+import { ProviderBindings } from './provider-bindings.ts';
 
 /** Options of the module itself. */
 export interface ScalebusModuleOptions {

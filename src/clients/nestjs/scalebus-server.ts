@@ -1,12 +1,12 @@
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
 import { catchError, defer, lastValueFrom, map, type Observable, of } from 'rxjs';
-import type { CallContext } from '../../cluster/rpc/service-types.js';
-import { withOverflow } from '../../cluster/rpc/sources.js';
-import { ClusterError } from '../../base/errors.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
-import { burstQueueMax } from './burst-queue.js';
-import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
+import type { CallContext } from '../../cluster/rpc/service-types.ts';
+import { withOverflow } from '../../cluster/rpc/sources.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { ClusterNode } from '../../node/cluster-node.ts';
+import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.ts';
+import { burstQueueMax } from './burst-queue.ts';
+import { patternToContract, patternToTopic, toJsonData } from './message-patterns.ts';
 
 /** Options of `ScalebusServer`. */
 export interface ScalebusServerOptions {

@@ -1,5 +1,5 @@
-import { measurePattern } from '../../base/topic.js';
-import type { FixedAccess, Rights } from './api.js';
+import { measurePattern } from '../../base/topic.ts';
+import type { FixedAccess, Rights } from './api.ts';
 
 /** The credentials of an account, and its permissions merged with those of its roles. */
 export interface KnownAccount {

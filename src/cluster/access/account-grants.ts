@@ -16,12 +16,12 @@ import {
   matchesSegmentAt,
   topicSegment,
   topicToSegments,
-} from '../../base/topic.js';
-import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
-import { consolePermissions, type ListedPermission, type Rights } from './api.js';
-import { always, deviceGrants, type Grants } from './grants.js';
-import { createDeviceSet, type Labels } from './scope.js';
-import { isSystemGroup, isSystemStream } from './system-names.js';
+} from '../../base/topic.ts';
+import { findBusTopic } from '../../io/mqtt/machine/topic-map.ts';
+import { consolePermissions, type ListedPermission, type Rights } from './api.ts';
+import { always, deviceGrants, type Grants } from './grants.ts';
+import { createDeviceSet, type Labels } from './scope.ts';
+import { isSystemGroup, isSystemStream } from './system-names.ts';
 
 /**
  * Compiles the permissions of an account into grants. Permissions name bus topics even for MQTT clients:

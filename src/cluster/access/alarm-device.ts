@@ -3,8 +3,8 @@
  * alarms. A rule raises one alarm per *key*, the string by which it groups its events, and that key need not be a
  * device name.
  */
-import { readField } from '../../base/errors.js';
-import { findOwnName, findTenant, toClusterName } from '../../base/tenant-names.js';
+import { readField } from '../../base/errors.ts';
+import { findOwnName, findTenant, toClusterName } from '../../base/tenant-names.ts';
 
 /** The fields of an alarm that determine which device it belongs to. */
 export interface AlarmNames {

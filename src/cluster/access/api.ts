@@ -7,13 +7,13 @@
  * runs, records, events or calls over HTTP. A *tenant* is a customer who shares the cluster and sees only its own
  * names.
  */
-import type { Unlisten } from '../../base/listeners.js';
-import type { DeviceLabels } from './device-labels.js';
-import type { Principal } from './principal.js';
-import type { Revocations, RevokedSignal } from './revocations.js';
-import type { Quotas } from './machine/quotas.js';
-import type { Tenant } from './tenant.js';
-import type { ClusterTopics } from './topic-owners.js';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { DeviceLabels } from './device-labels.ts';
+import type { Principal } from './principal.ts';
+import type { Revocations, RevokedSignal } from './revocations.ts';
+import type { Quotas } from './machine/quotas.ts';
+import type { Tenant } from './tenant.ts';
+import type { ClusterTopics } from './topic-owners.ts';
 
 /**
  * The permissions of an account. Topics are given as patterns. Services and streams are given by name, and `*` matches

@@ -1,5 +1,5 @@
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Labels } from './scope.js';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Labels } from './scope.ts';
 
 /**
  * The device labels that permissions depend on, keyed by `product/id`. An account can be restricted to devices with a

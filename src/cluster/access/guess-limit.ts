@@ -1,17 +1,17 @@
-import { base64ToBytes } from '../../base/base64.js';
-import type { Clock } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { hashBytes, hashText } from '../../base/hash.js';
-import { remoteToHost, remoteToSource } from '../../base/ip-range.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import { bytesToText } from '../../base/text.js';
-import { KeyLimit, RateLimit, WindowLimit } from '../../base/time/rate-limit.js';
-import { majorityMs } from '../../base/time/cautious-time.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import { accessMetrics } from './access-metrics.js';
+import { base64ToBytes } from '../../base/base64.ts';
+import type { Clock } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { hashBytes, hashText } from '../../base/hash.ts';
+import { remoteToHost, remoteToSource } from '../../base/ip-range.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import { bytesToText } from '../../base/text.ts';
+import { KeyLimit, RateLimit, WindowLimit } from '../../base/time/rate-limit.ts';
+import { majorityMs } from '../../base/time/cautious-time.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import { accessMetrics } from './access-metrics.ts';
 
 /** One attempt to log in with a secret. */
 export interface LoginAttempt {

@@ -1,8 +1,8 @@
-import { after, type Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { changeShare, fullShare, lastResortShare, urgentShare } from '../../base/heap-table.js';
-import type { HeapReading } from './heap-guard.js';
-import type { Payer } from './machine/quotas.js';
+import { after, type Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { changeShare, fullShare, lastResortShare, urgentShare } from '../../base/heap-table.ts';
+import type { HeapReading } from './heap-guard.ts';
+import type { Payer } from './machine/quotas.ts';
 
 /** Calls the listener after each full garbage collection. */
 export type WatchHeap = (listener: (reading: HeapReading) => void) => Unlisten;

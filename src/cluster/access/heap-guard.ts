@@ -3,7 +3,7 @@
  * bytes to each *owner* (a login, or its tenant). It uses these functions to compare the charges with the measured
  * heap, and refuses the largest owners first when the heap runs short.
  */
-import { findOwnerBytesMin } from '../../base/heap-table.js';
+import { findOwnerBytesMin } from '../../base/heap-table.ts';
 
 /** A measurement of the part of the heap that holds long-lived objects. */
 export interface HeapReading {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import { estimateMutableBytes } from '../../base/heap-bytes.js';
+import { ClusterError } from '../../base/errors.ts';
+import { estimateMutableBytes } from '../../base/heap-bytes.ts';
 
 /**
  * Size of the unprocessed items above which the caller stops reading from a producer on this node. A link to a producer

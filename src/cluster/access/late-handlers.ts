@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import { estimateMutableBytes } from '../../base/heap-bytes.js';
-import { shareOfHeap } from '../../base/heap-table.js';
-import { smallBytes } from './open-requests.js';
+import { ClusterError } from '../../base/errors.ts';
+import { estimateMutableBytes } from '../../base/heap-bytes.ts';
+import { shareOfHeap } from '../../base/heap-table.ts';
+import { smallBytes } from './open-requests.ts';
 
 /** Estimated heap bytes of a running handler, excluding its input. */
 const handlerBytes = 2048;

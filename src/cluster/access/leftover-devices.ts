@@ -1,4 +1,4 @@
-import { hashText } from '../../base/hash.js';
+import { hashText } from '../../base/hash.ts';
 
 /**
  * Offline time after which the device directory forgets a device that was never registered. This also applies to the

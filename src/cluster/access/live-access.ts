@@ -1,14 +1,14 @@
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { hasAllPermissions, isListed, permissionsToGrants } from './account-grants.js';
-import type { Access, FixedAccess, ListedPermission, Rights } from './api.js';
-import { DeviceLabels } from './device-labels.js';
-import { mergePermissions, type Role } from './options.js';
-import { Principal } from './principal.js';
-import { type LateChange, type Revocation, Revocations, type RevokedSignal } from './revocations.js';
-import { createDeviceSet, type Labels, type Scope } from './scope.js';
-import type { Tenant } from './tenant.js';
-import { ClusterTopics } from './topic-owners.js';
-import { findTenant, readLoginName, toClusterName } from '../../base/tenant-names.js';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { hasAllPermissions, isListed, permissionsToGrants } from './account-grants.ts';
+import type { Access, FixedAccess, ListedPermission, Rights } from './api.ts';
+import { DeviceLabels } from './device-labels.ts';
+import { mergePermissions, type Role } from './options.ts';
+import { Principal } from './principal.ts';
+import { type LateChange, type Revocation, Revocations, type RevokedSignal } from './revocations.ts';
+import { createDeviceSet, type Labels, type Scope } from './scope.ts';
+import type { Tenant } from './tenant.ts';
+import { ClusterTopics } from './topic-owners.ts';
+import { findTenant, readLoginName, toClusterName } from '../../base/tenant-names.ts';
 
 /**
  * The default of `hasHistory`. If the cluster stores a history of readings, the topics below `/history` belong to

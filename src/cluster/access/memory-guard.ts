@@ -3,8 +3,8 @@
  * with each measurement, and then refuses publishers or stops queues from growing. An *owner* is the login or tenant to
  * which a queue is charged, and a *share* is a fraction of the memory limit.
  */
-import type { HeapShares } from './heap-guard.js';
-import { lastResortShare } from '../../base/heap-table.js';
+import type { HeapShares } from './heap-guard.ts';
+import { lastResortShare } from '../../base/heap-table.ts';
 
 /**
  * A measurement of the whole process's memory. Payloads live outside the heap, and the operating system kills a process

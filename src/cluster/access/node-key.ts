@@ -1,6 +1,6 @@
-import { converted, bytes, either, secret } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { textToBytes } from '../../base/text.js';
+import { converted, bytes, either, secret } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { textToBytes } from '../../base/text.ts';
 
 /** Provides SHA-256, with which a string key is converted to 32 bytes. */
 export interface KeySources {

@@ -1,4 +1,4 @@
-import { shareOfHeap } from '../../base/heap-table.js';
+import { shareOfHeap } from '../../base/heap-table.ts';
 
 /** An owner that holds at most this many bytes is admitted even while others have used up the shared capacity. */
 export const smallBytes = 262_144;

@@ -5,16 +5,16 @@
  * An *edge* is a node or cluster in another place that connects to this cluster, its *hub*, with an account. A *worker*
  * is a program that takes work from a node over HTTP.
  */
-import type { Given } from '../../config/field.js';
-import { boolean, converted, either, fields, having, list, map, secret, text } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { ClusterError } from '../../base/errors.js';
-import { isNodeName } from '../../base/ids.js';
-import { optionError } from '../../base/option-checks.js';
-import { AccountAccess, type KnownAccount } from './account-access.js';
-import { adminAreas, type FixedAccess, programPermissions, type Rights } from './api.js';
-import { keyField, type KeySources, resolveKey } from './node-key.js';
-import { mergeQuotas, quotaFields } from './quota-fields.js';
+import type { Given } from '../../config/field.ts';
+import { boolean, converted, either, fields, having, list, map, secret, text } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { AccountAccess, type KnownAccount } from './account-access.ts';
+import { adminAreas, type FixedAccess, programPermissions, type Rights } from './api.ts';
+import { keyField, type KeySources, resolveKey } from './node-key.ts';
+import { mergeQuotas, quotaFields } from './quota-fields.ts';
 
 const names = list(text({ min: 0 }), { expected: "an array of strings, such as ['*']" });
 const areas = converted(names, (areaNames) => {

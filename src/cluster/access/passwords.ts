@@ -1,9 +1,9 @@
-import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Scrypt, ScryptCost, Secrets } from '../../base/secrets.js';
-import { textToBytes } from '../../base/text.js';
-import { createFairSerializer } from '../../base/time/serializer.js';
+import { base64ToBytes, bytesToBase64 } from '../../base/base64.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Scrypt, ScryptCost, Secrets } from '../../base/secrets.ts';
+import { textToBytes } from '../../base/text.ts';
+import { createFairSerializer } from '../../base/time/serializer.ts';
 
 /** One hash takes 32 MiB and about a tenth of a second. */
 const scryptCost: ScryptCost = { ln: 15, r: 8, p: 1 };

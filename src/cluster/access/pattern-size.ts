@@ -3,8 +3,8 @@
  * expensive, because the bus expands its alternatives: `/a,b/c,d` becomes four patterns. Patterns are therefore counted
  * and weighed in their expanded form.
  */
-import { ClusterError } from '../../base/errors.js';
-import { measurePattern } from '../../base/topic.js';
+import { ClusterError } from '../../base/errors.ts';
+import { measurePattern } from '../../base/topic.ts';
 
 /**
  * Maximum number of expanded patterns for one request, one browser, or one document of a tenant. A node subscribes to

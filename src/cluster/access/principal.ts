@@ -1,8 +1,8 @@
-import { ClusterError } from '../../base/errors.js';
-import { parsePattern } from '../../base/topic.js';
-import { isTelemetryTopic } from '../bus/followers.js';
-import { type Action, always, type Grants, type NamedDevice, type Subjects } from './grants.js';
-import { neverRevoked, type RevokedSignal } from './revocations.js';
+import { ClusterError } from '../../base/errors.ts';
+import { parsePattern } from '../../base/topic.ts';
+import { isTelemetryTopic } from '../bus/followers.ts';
+import { type Action, always, type Grants, type NamedDevice, type Subjects } from './grants.ts';
+import { neverRevoked, type RevokedSignal } from './revocations.ts';
 import {
   findOwnFilter,
   findOwnMqttTopic,
@@ -11,7 +11,7 @@ import {
   hasWrittenTopic,
   listEdgePrefixes,
   type Scope,
-} from './scope.js';
+} from './scope.ts';
 import {
   isFileStream,
   isNodeStatusTopic,
@@ -20,10 +20,10 @@ import {
   isSystemTopic,
   createFileStreamRefusal,
   createStatusEventRefusal,
-} from './system-names.js';
-import type { Payer, Quotas } from './machine/quotas.js';
-import { toTenantPayer } from './tenant.js';
-import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../base/tenant-names.js';
+} from './system-names.ts';
+import type { Payer, Quotas } from './machine/quotas.ts';
+import { toTenantPayer } from './tenant.ts';
+import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../base/tenant-names.ts';
 
 /** The quotas of a principal, plus the rate limits with which a login can override those of its listener. */
 interface OwnQuotas extends Quotas {

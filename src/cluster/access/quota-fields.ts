@@ -1,5 +1,5 @@
-import { count, fields, size } from '../../config/kinds.js';
-import type { Quotas } from './machine/quotas.js';
+import { count, fields, size } from '../../config/kinds.ts';
+import type { Quotas } from './machine/quotas.ts';
 
 /** The field `quotas` of accounts, roles, brokers and listeners. */
 export const quotaFields = fields({

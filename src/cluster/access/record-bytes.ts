@@ -1,5 +1,5 @@
-import type { MemoryReading } from './memory-guard.js';
-import { lastResortShare } from '../../base/heap-table.js';
+import type { MemoryReading } from './memory-guard.ts';
+import { lastResortShare } from '../../base/heap-table.ts';
 
 /** A pending change that makes the record of a device larger. */
 export interface RecordGrowth {

@@ -4,10 +4,10 @@
  * principals then allow nothing, and their connections are closed. The `Revocation` says what happens to the stored
  * MQTT sessions of the name.
  */
-import type { CancelToken } from '../../base/cancel.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Action, Subjects } from './grants.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Action, Subjects } from './grants.ts';
 
 /** Describes why the principals of a name were revoked, and what happens to their sessions. */
 export interface Revocation {

@@ -7,14 +7,14 @@
  * An *edge* is a node or cluster in another place. Its events appear in this cluster, its *hub*, below a prefix such as
  * `/hall1`.
  */
-import { readField } from '../../base/errors.js';
-import { segmentToText } from '../../base/topic.js';
-import { type AlarmNames, alarmToDevice } from './alarm-device.js';
-import { deviceLevels } from './device-topics.js';
-import type { Subjects } from './grants.js';
-import { findOwnName, findTenant, toOwnName } from '../../base/tenant-names.js';
-import type { Tenant } from './tenant.js';
-import type { ClusterTopics } from './topic-owners.js';
+import { readField } from '../../base/errors.ts';
+import { segmentToText } from '../../base/topic.ts';
+import { type AlarmNames, alarmToDevice } from './alarm-device.ts';
+import { deviceLevels } from './device-topics.ts';
+import type { Subjects } from './grants.ts';
+import { findOwnName, findTenant, toOwnName } from '../../base/tenant-names.ts';
+import type { Tenant } from './tenant.ts';
+import type { ClusterTopics } from './topic-owners.ts';
 
 /** The part of the cluster to which a principal is confined. No permission reaches beyond it. */
 export interface Scope {

@@ -5,13 +5,13 @@
  *
  * An *edge* is a node or cluster in another place that exchanges events with this one.
  */
-import { ClusterError } from '../../base/errors.js';
-import { normalizeTopic } from '../../base/topic.js';
-import type { BusEvent } from '../bus/api.js';
-import { isHistoryRecordTopic } from '../bus/followers.js';
-import type { Payer } from './machine/quotas.js';
-import type { Scope } from './scope.js';
-import { toOwnName } from '../../base/tenant-names.js';
+import { ClusterError } from '../../base/errors.ts';
+import { normalizeTopic } from '../../base/topic.ts';
+import type { BusEvent } from '../bus/api.ts';
+import { isHistoryRecordTopic } from '../bus/followers.ts';
+import type { Payer } from './machine/quotas.ts';
+import type { Scope } from './scope.ts';
+import { toOwnName } from '../../base/tenant-names.ts';
 
 /** Checks whether a bus topic is reserved, so that only nodes may write to it. */
 export function isSystemTopic(topic: string): boolean {

@@ -4,12 +4,12 @@
  * *cluster-wide* form. A tenant's rules and console sessions reach the bus through `toTenantBus`, which translates in
  * both directions.
  */
-import { ClusterError } from '../../base/errors.js';
-import { busRootOf } from '../../base/tenant-names.js';
-import { measurePattern, normalizeTopic } from '../../base/topic.js';
-import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
-import { isHistoryRecordTopic } from '../bus/followers.js';
-import { isNodeStatusTopic, createStatusEventRefusal } from './system-names.js';
+import { ClusterError } from '../../base/errors.ts';
+import { busRootOf } from '../../base/tenant-names.ts';
+import { measurePattern, normalizeTopic } from '../../base/topic.ts';
+import type { BusApi, BusEvent, BusSubscription } from '../bus/api.ts';
+import { isHistoryRecordTopic } from '../bus/followers.ts';
+import { isNodeStatusTopic, createStatusEventRefusal } from './system-names.ts';
 
 /** Converts a tenant's topic to its cluster-wide form. Throws `invalid-topic`. */
 export function toClusterTopic(tenant: string, topic: string): string {

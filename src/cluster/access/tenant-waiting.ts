@@ -3,8 +3,8 @@
  * creates. The queues themselves update and check them. A *sink* is a stream, rule or bridge that must take a device
  * report, and a *receiver* is a resource that sends alarms to a mailbox, a webhook or a chat.
  */
-import type { Clock } from '../../base/clock.js';
-import { perClock } from '../../base/time/per-clock.js';
+import type { Clock } from '../../base/clock.ts';
+import { perClock } from '../../base/time/per-clock.ts';
 
 /**
  * Maximum number of acknowledged events that one tenant may have waiting at each stage of `TenantWaiting`. Beyond it,

@@ -2,11 +2,11 @@
  * The settings of a tenant, which is a customer who shares the cluster and sees nothing of the others. The *operator*
  * runs the cluster, and defines each tenant in a resource of the kind `tenant`.
  */
-import type { Resolved } from '../../config/field.js';
-import { boolean, count, fields, list, size, text } from '../../config/kinds.js';
-import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
-import { quotaFields } from './quota-fields.js';
-import { toClusterName } from '../../base/tenant-names.js';
+import type { Resolved } from '../../config/field.ts';
+import { boolean, count, fields, list, size, text } from '../../config/kinds.ts';
+import { type Payer, type Quotas, quotaNames } from './machine/quotas.ts';
+import { quotaFields } from './quota-fields.ts';
+import { toClusterName } from '../../base/tenant-names.ts';
 
 /** Default of `ruleBytesMax`. */
 export const defaultRuleBytes = 64 * 1024 * 1024;

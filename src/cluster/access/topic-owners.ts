@@ -7,9 +7,9 @@
  * A *sender* is a device that may publish on a topic. A *parent* is a device that carries the messages of another one,
  * its *child*.
  */
-import { Listeners } from '../../base/listeners.js';
-import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { jsonTopicOwners } from './device-topics.js';
+import { Listeners } from '../../base/listeners.ts';
+import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.ts';
+import { jsonTopicOwners } from './device-topics.ts';
 
 /**
  * Says which device some MQTT topics belong to. The permissions of a device with a password, and the `devices`

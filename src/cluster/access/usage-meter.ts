@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.ts';
 
 /** Traffic counters for the clients of a tenant. Counters from several nodes or periods can be summed. */
 export interface Traffic {

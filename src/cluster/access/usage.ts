@@ -1,17 +1,17 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { RateLimit } from '../../base/time/rate-limit.js';
-import { fullShare, lastResortShare, nearlyFullShare, shareOfHeap } from '../../base/heap-table.js';
-import { HeapBackstop, type WatchHeap } from './heap-backstop.js';
-import { findHeapShares, type HeapReading, type HeapShares, isLargeOwner } from './heap-guard.js';
-import { HeldItems, type RetainedItems } from './held-items.js';
-import { LateHandlers } from './late-handlers.js';
-import { LeftoverDevices } from './leftover-devices.js';
-import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
-import { OpenRequests } from './open-requests.js';
-import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-bytes.js';
-import { UsageMeter } from './usage-meter.js';
-import { type ResourceKind, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { RateLimit } from '../../base/time/rate-limit.ts';
+import { fullShare, lastResortShare, nearlyFullShare, shareOfHeap } from '../../base/heap-table.ts';
+import { HeapBackstop, type WatchHeap } from './heap-backstop.ts';
+import { findHeapShares, type HeapReading, type HeapShares, isLargeOwner } from './heap-guard.ts';
+import { HeldItems, type RetainedItems } from './held-items.ts';
+import { LateHandlers } from './late-handlers.ts';
+import { LeftoverDevices } from './leftover-devices.ts';
+import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.ts';
+import { OpenRequests } from './open-requests.ts';
+import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-bytes.ts';
+import { UsageMeter } from './usage-meter.ts';
+import { type ResourceKind, type Payer, quotaNames, type Quotas } from './machine/quotas.ts';
 
 /** The reason why an owner is refused: one of its quotas, or the heap of the node. */
 export interface UsageRefusal {

@@ -1,18 +1,18 @@
-import { ClusterError } from '../../base/errors.js';
-import type { WarningLog } from '../../base/warning-log.js';
-import type { CurrentGroupStrategy, OnlyValues, SubscribeOptions } from './api.js';
-import { LocalGroups } from './local-groups.js';
-import { assertAllowed, type BusHooks } from './hooks.js';
-import type { Outlet } from './outlet.js';
-import { findPatternHint } from './pattern-hint.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { WarningLog } from '../../base/warning-log.ts';
+import type { CurrentGroupStrategy, OnlyValues, SubscribeOptions } from './api.ts';
+import { LocalGroups } from './local-groups.ts';
+import { assertAllowed, type BusHooks } from './hooks.ts';
+import type { Outlet } from './outlet.ts';
+import { findPatternHint } from './pattern-hint.ts';
 import {
   assertAnnounceable,
   hasOwnLane,
   lanesOfNodeMax,
   resolveSubscribeOptions,
   type ResolvedSubscribeOptions,
-} from './subscribe-options.js';
-import { createSubscriptionFilter, type SubscriptionFilter } from './subscription-filter.js';
+} from './subscribe-options.ts';
+import { createSubscriptionFilter, type SubscriptionFilter } from './subscription-filter.ts';
 
 /** The bus method whose call is being admitted. */
 export type AdmissionAction = 'subscribe' | 'respond';

@@ -6,9 +6,9 @@
  * A *lossless* subscription has `overflow: 'block'`. It gets the events of each other node on its own *lane*, a channel
  * with backpressure. A topic in *normal form* has a leading slash and no trailing one.
  */
-import type { CancelToken } from '../../base/cancel.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { Tracing } from '../../io/metrics/tracing.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { Tracing } from '../../io/metrics/tracing.ts';
 
 /**
  * The event bus as device gateways, rules and tools such as the command line see it. The public `EventBus` adds the

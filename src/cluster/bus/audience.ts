@@ -1,9 +1,9 @@
-import type { BusAudience, BusSubscription } from './api.js';
-import type { Bypassed } from './bypass.js';
-import type { LocalDelivery } from './local-delivery.js';
-import type { Outlet } from './outlet.js';
-import { hasGroupsToChoose } from './group-election.js';
-import { SubscriptionHandle } from './subscription.js';
+import type { BusAudience, BusSubscription } from './api.ts';
+import type { Bypassed } from './bypass.ts';
+import type { LocalDelivery } from './local-delivery.ts';
+import type { Outlet } from './outlet.ts';
+import { hasGroupsToChoose } from './group-election.ts';
+import { SubscriptionHandle } from './subscription.ts';
 
 export interface AudienceDeps {
   readonly delivery: LocalDelivery;

@@ -1,8 +1,8 @@
-import { metaHeader } from '../rpc/context-meta.js';
-import type { PublishOptions } from './api.js';
-import type { BusCore } from './bus-core.js';
-import type { EventBus } from './event-bus.js';
-import { builtIn } from './subscribe-options.js';
+import { metaHeader } from '../rpc/context-meta.ts';
+import type { PublishOptions } from './api.ts';
+import type { BusCore } from './bus-core.ts';
+import type { EventBus } from './event-bus.ts';
+import { builtIn } from './subscribe-options.ts';
 
 /** The public bus plus the internal methods that features need. */
 export type FeatureBus = EventBus & Pick<BusCore, 'bypass' | 'versionMismatches' | 'whenKnown'>;

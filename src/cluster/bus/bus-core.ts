@@ -1,16 +1,16 @@
 import type { Observable } from 'rxjs';
 import { filter as filterItems } from 'rxjs/internal/operators/filter';
-import { must } from '../../base/assert.js';
-import { thrownToFields } from '../../base/handler-bugs.js';
-import { ClusterError } from '../../base/errors.js';
-import { LimitedLog } from '../../base/limited-log.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { silentLogger } from '../../base/logger.js';
-import { checkFunction, checkNumber, checkOptionNames } from '../../base/option-checks.js';
-import { isThenable } from '../../base/thenable.js';
-import { TimerWheel } from '../../base/time/timer-wheel.js';
-import { drawUnit } from '../../base/random.js';
-import { WarningLog } from '../../base/warning-log.js';
+import { must } from '../../base/assert.ts';
+import { thrownToFields } from '../../base/handler-bugs.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { LimitedLog } from '../../base/limited-log.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { silentLogger } from '../../base/logger.ts';
+import { checkFunction, checkNumber, checkOptionNames } from '../../base/option-checks.ts';
+import { isThenable } from '../../base/thenable.ts';
+import { TimerWheel } from '../../base/time/timer-wheel.ts';
+import { drawUnit } from '../../base/random.ts';
+import { WarningLog } from '../../base/warning-log.ts';
 import type {
   BusEvent,
   BusFault,
@@ -23,15 +23,15 @@ import type {
   PublishOptions,
   Receipt,
   SubscribeOptions,
-} from './api.js';
-import { Admission } from './admission.js';
-import { Audience } from './audience.js';
-import { withoutMeta } from '../rpc/context-meta.js';
-import type { NodeContexts } from '../rpc/node-contexts.js';
-import { aroundDelivery, type BusBypass, type SinkOptions } from './bypass.js';
-import { type ConfirmDeps, publishConfirmed } from './confirm.js';
-import { createBypass } from './create-bypass.js';
-import { Dispatcher } from './dispatcher.js';
+} from './api.ts';
+import { Admission } from './admission.ts';
+import { Audience } from './audience.ts';
+import { withoutMeta } from '../rpc/context-meta.ts';
+import type { NodeContexts } from '../rpc/node-contexts.ts';
+import { aroundDelivery, type BusBypass, type SinkOptions } from './bypass.ts';
+import { type ConfirmDeps, publishConfirmed } from './confirm.ts';
+import { createBypass } from './create-bypass.ts';
+import { Dispatcher } from './dispatcher.ts';
 import type {
   BusRequestManyOptions,
   BusRequestOptions,
@@ -41,43 +41,43 @@ import type {
   EventBusOptions,
   SubscriptionInfo,
   Undelivered,
-} from './event-bus.js';
-import { findReceiverVersion, VersionMismatches } from './event-version.js';
-import { explainSubscriptions, type Explanation, nameMembers } from './explain.js';
-import { GroupElection } from './group-election.js';
-import { type AccessRequest, type BusHooks, hookHandler, isAllowedBy } from './hooks.js';
-import { HandlerMeter } from './handler-meter.js';
-import type { BusLinkInfo } from './link-info.js';
-import { LocalDelivery } from './local-delivery.js';
-import { createObservable, type BusObservable } from './observe.js';
-import type { Outlet } from './outlet.js';
-import { checkPublishOptions, checkValueList, noOptions, toPublishOptions } from './publish-options.js';
-import { Publisher } from './publisher.js';
+} from './event-bus.ts';
+import { findReceiverVersion, VersionMismatches } from './event-version.ts';
+import { explainSubscriptions, type Explanation, nameMembers } from './explain.ts';
+import { GroupElection } from './group-election.ts';
+import { type AccessRequest, type BusHooks, hookHandler, isAllowedBy } from './hooks.ts';
+import { HandlerMeter } from './handler-meter.ts';
+import type { BusLinkInfo } from './link-info.ts';
+import { LocalDelivery } from './local-delivery.ts';
+import { createObservable, type BusObservable } from './observe.ts';
+import type { Outlet } from './outlet.ts';
+import { checkPublishOptions, checkValueList, noOptions, toPublishOptions } from './publish-options.ts';
+import { Publisher } from './publisher.ts';
 import {
   publishFrom,
   type EventSource,
   type PublishFromOptions,
   type PublishFromReport,
   type PublishFromTarget,
-} from './publish-from.js';
-import { createDroppedCounter } from './bus-metrics.js';
-import { BusRequests } from './bus-requests.js';
-import type { Tracing } from '../../io/metrics/tracing.js';
-import { traceSend } from './bus-spans.js';
-import { Followers } from './followers.js';
-import { Responder } from './responder.js';
+} from './publish-from.ts';
+import { createDroppedCounter } from './bus-metrics.ts';
+import { BusRequests } from './bus-requests.ts';
+import type { Tracing } from '../../io/metrics/tracing.ts';
+import { traceSend } from './bus-spans.ts';
+import { Followers } from './followers.ts';
+import { Responder } from './responder.ts';
 import {
   builtIn,
   noSubscribeOptions,
   type ResolvedSubscribeOptions,
   resolveSubscribeOptions,
-} from './subscribe-options.js';
-import { validateValue } from '../../io/codec/validate-value.js';
-import { validatorKey } from './schema.js';
-import { SourceCapacity } from './source-capacity.js';
-import { Subscriber, type SubscriberHost } from './subscriber.js';
-import { SubscriptionHandle, type SubscriptionOwner } from './subscription.js';
-import { createSubscriptionFilter } from './subscription-filter.js';
+} from './subscribe-options.ts';
+import { validateValue } from '../../io/codec/validate-value.ts';
+import { validatorKey } from './schema.ts';
+import { SourceCapacity } from './source-capacity.ts';
+import { Subscriber, type SubscriberHost } from './subscriber.ts';
+import { SubscriptionHandle, type SubscriptionOwner } from './subscription.ts';
+import { createSubscriptionFilter } from './subscription-filter.ts';
 
 export interface BusCoreDeps extends EventBusDeps {
   /**

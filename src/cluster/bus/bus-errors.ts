@@ -1,11 +1,11 @@
-import type { EventBus } from './event-bus.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { thrownToFields } from '../../base/handler-bugs.js';
-import type { BusFaultKind } from './api.js';
-import type { Counter, Metrics } from '../../io/metrics/api.js';
-import { busMetrics } from './bus-metrics.js';
-import { isVersionRefusal } from './event-version.js';
+import type { EventBus } from './event-bus.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { thrownToFields } from '../../base/handler-bugs.ts';
+import type { BusFaultKind } from './api.ts';
+import type { Counter, Metrics } from '../../io/metrics/api.ts';
+import { busMetrics } from './bus-metrics.ts';
+import { isVersionRefusal } from './event-version.ts';
 
 /** Logs and counts the errors of a bus that no caller can catch, such as an error in a handler. */
 export function logBusErrors(bus: Pick<EventBus, 'onFault'>, logger: Logger, metrics: Metrics): void {

@@ -3,8 +3,8 @@
  * result through which a program learns of the same events. A *copy* is one event on its way to one other node.
  */
 
-import type { Counter, Metrics } from '../../io/metrics/api.js';
-import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+import type { Counter, Metrics } from '../../io/metrics/api.ts';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of the bus. */
 export const busMetrics = {

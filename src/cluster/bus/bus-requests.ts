@@ -1,36 +1,36 @@
-import { AbortListener } from '../../base/abort-listener.js';
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import { closableGenerator } from '../../base/closable-items.js';
-import type { ErrorOrigin } from '../../base/error-body.js';
-import { ClusterError } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import { receivingGroupsMax } from '../../base/limits.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Random } from '../../base/random.js';
-import { runOutside } from '../../io/nodejs/async-context.js';
-import { noteFailedRequest } from '../rpc/server-errors.js';
-import { chooseCandidate, type Candidate } from './machine/group.js';
-import { TopicTrie } from './machine/topic-trie.js';
-import type { BusEvent, CurrentGroupStrategy, RequestManyOptions } from './api.js';
-import { nodeToCandidate } from './candidate.js';
-import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
-import type { Explanation } from './explain.js';
-import { noHeaders, SharedEvent } from './event.js';
-import { assertAllowed, type BusHooks } from './hooks.js';
-import { LocalResponseSink } from './local-response-sink.js';
-import { OpenRequest, type RequestTarget } from './open-request.js';
-import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from './responses.js';
-import type { Outlet, RemoteResponder, RouteMember } from './outlet.js';
+import { AbortListener } from '../../base/abort-listener.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import { closableGenerator } from '../../base/closable-items.ts';
+import type { ErrorOrigin } from '../../base/error-body.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { receivingGroupsMax } from '../../base/limits.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Random } from '../../base/random.ts';
+import { runOutside } from '../../io/nodejs/async-context.ts';
+import { noteFailedRequest } from '../rpc/server-errors.ts';
+import { chooseCandidate, type Candidate } from './machine/group.ts';
+import { TopicTrie } from './machine/topic-trie.ts';
+import type { BusEvent, CurrentGroupStrategy, RequestManyOptions } from './api.ts';
+import { nodeToCandidate } from './candidate.ts';
+import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.ts';
+import type { Explanation } from './explain.ts';
+import { noHeaders, SharedEvent } from './event.ts';
+import { assertAllowed, type BusHooks } from './hooks.ts';
+import { LocalResponseSink } from './local-response-sink.ts';
+import { OpenRequest, type RequestTarget } from './open-request.ts';
+import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from './responses.ts';
+import type { Outlet, RemoteResponder, RouteMember } from './outlet.ts';
 import {
   checkRequestManyOptions,
   checkRequestOptions,
   packedOption,
   type PackedPublishOptions,
-} from './publish-options.js';
-import type { Responder } from './responder.js';
-import type { SubscriptionFilter } from './subscription-filter.js';
-import { toReceived } from '../../io/codec/data-codec.js';
+} from './publish-options.ts';
+import type { Responder } from './responder.ts';
+import type { SubscriptionFilter } from './subscription-filter.ts';
+import { toReceived } from '../../io/codec/data-codec.ts';
 
 /** Default timeout of a request. */
 export const requestTimeoutMs = 10_000;

@@ -1,8 +1,8 @@
-import { matchesSegments, topicToSegments } from '../../base/topic.js';
-import type { BusEvent, PublishOptions } from './api.js';
-import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
-import { checkEventOptions } from './event-options.js';
-import type { SubscriptionFilter } from './subscription-filter.js';
+import { matchesSegments, topicToSegments } from '../../base/topic.ts';
+import type { BusEvent, PublishOptions } from './api.ts';
+import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.ts';
+import { checkEventOptions } from './event-options.ts';
+import type { SubscriptionFilter } from './subscription-filter.ts';
 
 /** Publishes or requests inside a span. `send` gets the options with the trace headers added. */
 export function traceSend<Options extends PublishOptions, Result>(

@@ -4,7 +4,7 @@
  * until it is stored. The report is also published for ordinary subscribers. The streams subscribe to the bus too, and
  * would get it twice without the mark.
  */
-import { hashText } from '../../base/hash.js';
+import { hashText } from '../../base/hash.ts';
 
 /**
  * The header that lists the ids of the subscriptions to skip. It exists only between two nodes, and applications cannot

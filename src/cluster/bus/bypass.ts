@@ -15,12 +15,12 @@ import type {
   EventHandler,
   PublishOptions,
   Receipt,
-} from './api.js';
-import { headersBytesMax, headersMax } from '../../base/limits.js';
-import type { TopicPartition } from '../../base/partition.js';
-import { bypassHeader, createMark } from './bypass-mark.js';
-import { checkHeaderStrings } from './event-options.js';
-import type { Draft } from './hooks.js';
+} from './api.ts';
+import { headersBytesMax, headersMax } from '../../base/limits.ts';
+import type { TopicPartition } from '../../base/partition.ts';
+import { bypassHeader, createMark } from './bypass-mark.ts';
+import { checkHeaderStrings } from './event-options.ts';
+import type { Draft } from './hooks.ts';
 
 /** The groups and subscriptions that the bus skips for one event. */
 export interface Bypassed {

@@ -4,8 +4,8 @@
  * its own members. Members with `overflow: 'block'` (*lossless* ones) each have their own channel, or *lane*, so the
  * publisher chooses among them too.
  */
-import type { Candidate } from './machine/group.js';
-import type { RouteLane, RouteMember } from './outlet.js';
+import type { Candidate } from './machine/group.ts';
+import type { RouteLane, RouteMember } from './outlet.ts';
 
 /** Represents all of another node's members of a group as one candidate. */
 export function nodeToCandidate(member: RouteMember): Candidate {

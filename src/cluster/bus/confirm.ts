@@ -7,15 +7,15 @@
  * At the level `handled`, a `Barrier` waits for the handlers on this node. It is a countdown latch with one count for
  * each running handler, and one initial count that keeps it from opening while the event is still being handed out.
  */
-import { after, type Clock } from '../../base/clock.js';
-import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.js';
-import type { ConfirmLevel, ConfirmOptions, ConfirmReport, Receipt } from './api.js';
-import { Barrier } from './barrier.js';
-import type { ChooseBypassed } from './bypass.js';
-import type { ObservedPublish, PublishObserver } from './dispatcher.js';
-import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.js';
-import { checkConfirmOptions } from './publish-options.js';
-import type { Publisher } from './publisher.js';
+import { after, type Clock } from '../../base/clock.ts';
+import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.ts';
+import type { ConfirmLevel, ConfirmOptions, ConfirmReport, Receipt } from './api.ts';
+import { Barrier } from './barrier.ts';
+import type { ChooseBypassed } from './bypass.ts';
+import type { ObservedPublish, PublishObserver } from './dispatcher.ts';
+import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.ts';
+import { checkConfirmOptions } from './publish-options.ts';
+import type { Publisher } from './publisher.ts';
 
 export interface ConfirmDeps {
   readonly clock: Clock;

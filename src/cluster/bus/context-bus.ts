@@ -1,7 +1,7 @@
-import { areWellFormed } from '../rpc/context-meta.js';
-import type { NodeContexts } from '../rpc/node-contexts.js';
-import { requestTimeoutMs } from './bus-requests.js';
-import type { BusRequestOptions, EventBus } from './event-bus.js';
+import { areWellFormed } from '../rpc/context-meta.ts';
+import type { NodeContexts } from '../rpc/node-contexts.ts';
+import { requestTimeoutMs } from './bus-requests.ts';
+import type { BusRequestOptions, EventBus } from './event-bus.ts';
 
 /**
  * Creates the application's view of the bus on a node that uses request contexts. A *context* belongs to a running

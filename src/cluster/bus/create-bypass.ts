@@ -1,12 +1,12 @@
-import type { Tracing } from '../../io/metrics/tracing.js';
-import type { BusAudience, ConfirmOptions, ConfirmReport, Receipt } from './api.js';
-import { traceSend } from './bus-spans.js';
-import type { BusBypass } from './bypass.js';
-import { type ConfirmDeps, publishConfirmed } from './confirm.js';
-import type { Dispatcher } from './dispatcher.js';
-import type { GroupElection } from './group-election.js';
-import { assertSynchronous, type BusHooks } from './hooks.js';
-import type { Publisher } from './publisher.js';
+import type { Tracing } from '../../io/metrics/tracing.ts';
+import type { BusAudience, ConfirmOptions, ConfirmReport, Receipt } from './api.ts';
+import { traceSend } from './bus-spans.ts';
+import type { BusBypass } from './bypass.ts';
+import { type ConfirmDeps, publishConfirmed } from './confirm.ts';
+import type { Dispatcher } from './dispatcher.ts';
+import type { GroupElection } from './group-election.ts';
+import { assertSynchronous, type BusHooks } from './hooks.ts';
+import type { Publisher } from './publisher.ts';
 
 /** The parts of a bus that its bypass uses. */
 export interface BypassDeps extends ConfirmDeps {

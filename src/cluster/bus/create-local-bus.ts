@@ -1,17 +1,17 @@
-import { BusCore } from './bus-core.js';
-import type { EventBus } from './event-bus.js';
-import type { Clock } from '../../base/clock.js';
-import { limitStacks } from '../../base/handler-bugs.js';
-import type { Random } from '../../base/random.js';
-import { noMetrics } from '../../io/metrics/no-metrics.js';
-import { logBusErrors } from './bus-errors.js';
-import { eventBusFields } from './options.js';
-import { chooseLogger, loggerField } from '../../io/nodejs/choose-logger.js';
-import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
-import { createNodeRandom } from '../../io/nodejs/node-random.js';
-import type { Given } from '../../config/field.js';
-import { fields, text, withMethods } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
+import { BusCore } from './bus-core.ts';
+import type { EventBus } from './event-bus.ts';
+import type { Clock } from '../../base/clock.ts';
+import { limitStacks } from '../../base/handler-bugs.ts';
+import type { Random } from '../../base/random.ts';
+import { noMetrics } from '../../io/metrics/no-metrics.ts';
+import { logBusErrors } from './bus-errors.ts';
+import { eventBusFields } from './options.ts';
+import { chooseLogger, loggerField } from '../../io/nodejs/choose-logger.ts';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
+import { createNodeRandom } from '../../io/nodejs/node-random.ts';
+import type { Given } from '../../config/field.ts';
+import { fields, text, withMethods } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
 
 const localBusFields = fields({
   /** The `source` of its events. */

@@ -1,6 +1,6 @@
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import { ClusterError } from '../../base/errors.js';
-import type { CreditRequest, CreditSource } from '../rpc/credit-source.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { CreditRequest, CreditSource } from '../rpc/credit-source.ts';
 
 /**
  * Reads a credit source as an async iterable, for `publishFrom`. A *credit source*, which an application creates with

@@ -5,9 +5,9 @@
  * document can list them.
  */
 import type { Observable } from 'rxjs';
-import { ClusterError } from '../../base/errors.js';
-import { checkOptionNames, describeGiven, optionError } from '../../base/option-checks.js';
-import { findTopicError, segmentToText, topicSegment } from '../../base/topic.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkOptionNames, describeGiven, optionError } from '../../base/option-checks.ts';
+import { findTopicError, segmentToText, topicSegment } from '../../base/topic.ts';
 import type {
   BusApi,
   BusEvent,
@@ -16,7 +16,7 @@ import type {
   EventHandler,
   PublishOptions,
   SubscribeOptions,
-} from './api.js';
+} from './api.ts';
 import {
   conversionKey,
   type EventConversion,
@@ -25,9 +25,9 @@ import {
   type ReceiverVersion,
   type RefusedEvent,
   versionHeader,
-} from './event-conversion.js';
-import type { BusObservable } from './observe.js';
-import { decodeWith, hasStandard, type StandardSchema, type TypedSchema } from './schema.js';
+} from './event-conversion.ts';
+import type { BusObservable } from './observe.ts';
+import { decodeWith, hasStandard, type StandardSchema, type TypedSchema } from './schema.ts';
 
 /** The union of the placeholder names in a topic template. */
 export type TopicNames<Topic extends string> = Topic extends `${string}{${infer Name}}${infer Rest}`

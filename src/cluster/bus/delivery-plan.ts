@@ -9,10 +9,10 @@
  *
  * Most subscriptions have none of these special cases (`Subscriber.isPlain`), and get simpler plans.
  */
-import type { Receipt } from './api.js';
-import { hasOwnLane, usesSharedLane } from './subscribe-options.js';
-import type { Subscriber } from './subscriber.js';
-import type { ResolvedGroup } from './subscribe-options.js';
+import type { Receipt } from './api.ts';
+import { hasOwnLane, usesSharedLane } from './subscribe-options.ts';
+import type { Subscriber } from './subscriber.ts';
+import type { ResolvedGroup } from './subscribe-options.ts';
 
 /** The subscriptions of this node that a topic reaches. It is computed once and cached with the topic. */
 export interface DeliveryPlan {

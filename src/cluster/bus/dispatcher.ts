@@ -1,19 +1,19 @@
-import { after, type Clock } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import { findTopicError, parsePattern } from '../../base/topic.js';
-import { runOutside } from '../../io/nodejs/async-context.js';
-import type { BusEvent, PublishOptions, Receipt } from './api.js';
-import { Barrier } from './barrier.js';
-import type { Bypassed, ChooseBypassed } from './bypass.js';
-import { bypassHeader, groupOnlyMark } from './bypass-mark.js';
-import { emptyReceipt } from './delivery-plan.js';
-import { noHeaders, OwnEvent, SharedEvent, type EventMetadata } from './event.js';
-import { checkHeaderStrings } from './event-options.js';
-import type { GroupElection, MatchedEvent } from './group-election.js';
-import type { BusHooks } from './hooks.js';
-import type { LocalDelivery } from './local-delivery.js';
-import type { ConfirmListener, EventCopy, Outlet, Route, SendResult, Winners } from './outlet.js';
-import { findPackedOption, noOptions } from './publish-options.js';
+import { after, type Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { findTopicError, parsePattern } from '../../base/topic.ts';
+import { runOutside } from '../../io/nodejs/async-context.ts';
+import type { BusEvent, PublishOptions, Receipt } from './api.ts';
+import { Barrier } from './barrier.ts';
+import type { Bypassed, ChooseBypassed } from './bypass.ts';
+import { bypassHeader, groupOnlyMark } from './bypass-mark.ts';
+import { emptyReceipt } from './delivery-plan.ts';
+import { noHeaders, OwnEvent, SharedEvent, type EventMetadata } from './event.ts';
+import { checkHeaderStrings } from './event-options.ts';
+import type { GroupElection, MatchedEvent } from './group-election.ts';
+import type { BusHooks } from './hooks.ts';
+import type { LocalDelivery } from './local-delivery.ts';
+import type { ConfirmListener, EventCopy, Outlet, Route, SendResult, Winners } from './outlet.ts';
+import { findPackedOption, noOptions } from './publish-options.ts';
 
 export interface DispatcherDeps {
   readonly clock: Clock;

@@ -1,11 +1,11 @@
-import type { LateHandlers } from '../access/late-handlers.js';
-import type { Clock } from '../../base/clock.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { ErrorOrigin } from '../../base/error-body.js';
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
+import type { LateHandlers } from '../access/late-handlers.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { ErrorOrigin } from '../../base/error-body.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
 import type { Observable } from 'rxjs';
 import type {
   BusApi,
@@ -19,12 +19,12 @@ import type {
   RespondContext,
   SubscribeOptions,
   SubscriptionStats,
-} from './api.js';
-import type { Explanation } from './explain.js';
-import type { BusHooks } from './hooks.js';
-import type { BusLinkInfo } from './link-info.js';
-import type { BusObservable } from './observe.js';
-import type { EventSource, PublishFromOptions, PublishFromReport } from './publish-from.js';
+} from './api.ts';
+import type { Explanation } from './explain.ts';
+import type { BusHooks } from './hooks.ts';
+import type { BusLinkInfo } from './link-info.ts';
+import type { BusObservable } from './observe.ts';
+import type { EventSource, PublishFromOptions, PublishFromReport } from './publish-from.ts';
 
 /**
  * The event bus of one node, with RxJS. `BusApi` describes the shared methods; this interface adds more for programs.

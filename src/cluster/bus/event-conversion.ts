@@ -3,7 +3,7 @@
  * the schema and fills in the captures. The reader applies it to each event, so that an invalid value can be reported
  * without ending the Observable or the stream read.
  */
-import type { BusEvent } from './api.js';
+import type { BusEvent } from './api.ts';
 
 /**
  * Converts an event to the form that the application receives. Throws for a value that the application must not get.

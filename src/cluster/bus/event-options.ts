@@ -1,9 +1,9 @@
-import { ClusterError } from '../../base/errors.js';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.js';
-import { checkNumber, optionError } from '../../base/option-checks.js';
-import { utf8Length } from '../../base/text.js';
-import type { PublishOptions } from './api.js';
-import { bypassHeader } from './bypass-mark.js';
+import { ClusterError } from '../../base/errors.ts';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.ts';
+import { checkNumber, optionError } from '../../base/option-checks.ts';
+import { utf8Length } from '../../base/text.ts';
+import type { PublishOptions } from './api.ts';
+import { bypassHeader } from './bypass-mark.ts';
 
 /** Names of the options that every published event may have. */
 export const eventOptionNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];

@@ -3,21 +3,21 @@
  * later version has added. `defineEvent` sends the version in a header, and passes its own to `subscribe`, `observe` and
  * the readers of streams in an internal option.
  */
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { busRootOf, findBusTenant } from '../../base/tenant-names.js';
-import { topicToSegments } from '../../base/topic.js';
-import { satisfiesVersion } from '../rpc/machine/versions.js';
-import type { BusEvent } from './api.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { busRootOf, findBusTenant } from '../../base/tenant-names.ts';
+import { topicToSegments } from '../../base/topic.ts';
+import { satisfiesVersion } from '../rpc/machine/versions.ts';
+import type { BusEvent } from './api.ts';
 import {
   type EventConversion,
   findConversion,
   type ReceiverVersion,
   receiverKey,
   versionHeader,
-} from './event-conversion.js';
+} from './event-conversion.ts';
 
 /** A receiver has got an event of a version that its own does not satisfy. */
 export interface VersionMismatch {

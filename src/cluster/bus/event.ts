@@ -5,10 +5,10 @@
  * An event may carry its value in *packed* form too, as MessagePack bytes, so that a handler that stores or forwards it
  * need not encode it again.
  */
-import type { MonotonicMs } from '../../base/clock.js';
-import { readCaptures, type TopicPattern } from '../../base/topic.js';
-import type { BusEvent } from './api.js';
-import { isBypassed } from './bypass-mark.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import { readCaptures, type TopicPattern } from '../../base/topic.ts';
+import type { BusEvent } from './api.ts';
+import { isBypassed } from './bypass-mark.ts';
 
 /** The shared, frozen value for an event without headers. */
 export const noHeaders: Readonly<Record<string, string>> = Object.freeze({});

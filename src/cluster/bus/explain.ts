@@ -5,12 +5,12 @@
  * responders outside groups. A *lossless* subscription has `overflow: 'block'`, and gets events on its own channel, or
  * *lane*.
  */
-import { findTopicPartition } from '../../base/partition.js';
-import type { GroupStrategy } from './api.js';
-import type { DeliveryPlan } from './delivery-plan.js';
-import type { LocalDelivery } from './local-delivery.js';
-import { isFreeStrategy } from './machine/group.js';
-import type { Subscriber } from './subscriber.js';
+import { findTopicPartition } from '../../base/partition.ts';
+import type { GroupStrategy } from './api.ts';
+import type { DeliveryPlan } from './delivery-plan.ts';
+import type { LocalDelivery } from './local-delivery.ts';
+import { isFreeStrategy } from './machine/group.ts';
+import type { Subscriber } from './subscriber.ts';
 
 /** Who would get an event on a topic if this node published it now, and why. Plain data. */
 export interface Explanation {

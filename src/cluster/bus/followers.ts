@@ -1,6 +1,6 @@
-import { matchesSegments, type TopicPattern, topicToSegments } from '../../base/topic.js';
-import type { BusEvent } from './api.js';
-import { traceTopicHeader } from '../../io/metrics/tracing.js';
+import { matchesSegments, type TopicPattern, topicToSegments } from '../../base/topic.ts';
+import type { BusEvent } from './api.ts';
+import { traceTopicHeader } from '../../io/metrics/tracing.ts';
 
 /**
  * Tracks the *followers*: the subscriptions in the cluster whose pattern begins with `/trace/` or `/logging/`. Nodes

@@ -6,23 +6,23 @@
  * with `overflow: 'block'`. Each has a channel of its own from every publisher, a *lane*, so the publisher chooses among
  * them too.
  */
-import type { Clock } from '../../base/clock.js';
-import { appendItem, noItems } from '../../base/collections/append-item.js';
-import type { NodeId } from '../../base/ids.js';
-import { receivingGroupsMax } from '../../base/limits.js';
-import type { Random } from '../../base/random.js';
-import { findBusTenant } from '../../base/tenant-names.js';
-import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from './machine/group.js';
-import type { PublishOptions } from './api.js';
-import { findByNode, laneToCandidate, nodeToCandidate } from './candidate.js';
-import type { Recipients, RecipientGroup } from './delivery-plan.js';
-import { canRead, findEventVersion } from './event-version.js';
-import type { ExplainedGroup } from './explain.js';
-import { isFull, type LocalDelivery } from './local-delivery.js';
-import { findLatestProgress } from './member-progress.js';
-import type { LaneWinner, NodeWinner, Outlet, Route, RouteGroup, RouteMember, Winners } from './outlet.js';
-import type { Subscriber } from './subscriber.js';
-import { tenantTurnsOf } from './tenant-turns.js';
+import type { Clock } from '../../base/clock.ts';
+import { appendItem, noItems } from '../../base/collections/append-item.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { receivingGroupsMax } from '../../base/limits.ts';
+import type { Random } from '../../base/random.ts';
+import { findBusTenant } from '../../base/tenant-names.ts';
+import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from './machine/group.ts';
+import type { PublishOptions } from './api.ts';
+import { findByNode, laneToCandidate, nodeToCandidate } from './candidate.ts';
+import type { Recipients, RecipientGroup } from './delivery-plan.ts';
+import { canRead, findEventVersion } from './event-version.ts';
+import type { ExplainedGroup } from './explain.ts';
+import { isFull, type LocalDelivery } from './local-delivery.ts';
+import { findLatestProgress } from './member-progress.ts';
+import type { LaneWinner, NodeWinner, Outlet, Route, RouteGroup, RouteMember, Winners } from './outlet.ts';
+import type { Subscriber } from './subscriber.ts';
+import { tenantTurnsOf } from './tenant-turns.ts';
 
 export interface GroupElectionDeps {
   readonly clock: Clock;

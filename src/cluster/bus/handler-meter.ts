@@ -1,6 +1,6 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import type { EventHandler, SubscriptionTiming } from './api.js';
-import { isThenable } from '../../base/thenable.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import type { EventHandler, SubscriptionTiming } from './api.ts';
+import { isThenable } from '../../base/thenable.ts';
 
 /**
  * Measures every n-th event of a subscription: how long it waited and how long its handler took. Only subscriptions

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import type { BusEvent, EventHandler, PublishOptions } from './api.js';
-import { SharedEvent } from './event.js';
-import { isThenable } from '../../base/thenable.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { BusEvent, EventHandler, PublishOptions } from './api.ts';
+import { SharedEvent } from './event.ts';
+import { isThenable } from '../../base/thenable.ts';
 
 /** An event before it is routed. */
 export interface Draft {

@@ -1,12 +1,12 @@
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import type { TopicPattern } from '../../base/topic.js';
-import type { Random } from '../../base/random.js';
-import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
-import { chooseCandidate, type Candidate } from './machine/group.js';
-import { TopicTrie, type TopicMatch } from './machine/topic-trie.js';
-import { noHeaders, type SharedEvent } from './event.js';
-import { isForFollowers, isTelemetryTopic, namesHistoryTopics } from './followers.js';
-import { Barrier } from './barrier.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import type { TopicPattern } from '../../base/topic.ts';
+import type { Random } from '../../base/random.ts';
+import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.ts';
+import { chooseCandidate, type Candidate } from './machine/group.ts';
+import { TopicTrie, type TopicMatch } from './machine/topic-trie.ts';
+import { noHeaders, type SharedEvent } from './event.ts';
+import { isForFollowers, isTelemetryTopic, namesHistoryTopics } from './followers.ts';
+import { Barrier } from './barrier.ts';
 import {
   buildPlan,
   buildPlanOfOne,
@@ -14,9 +14,9 @@ import {
   type Recipients,
   type RecipientGroup,
   type DeliveryPlan,
-} from './delivery-plan.js';
-import type { Subscriber } from './subscriber.js';
-import type { SubscriptionFilter } from './subscription-filter.js';
+} from './delivery-plan.ts';
+import type { Subscriber } from './subscriber.ts';
+import type { SubscriptionFilter } from './subscription-filter.ts';
 
 /**
  * Matches topics against the subscriptions of this node, and delivers events to them in order of priority. It serves

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../base/errors.js';
-import type { CurrentGroupStrategy } from './api.js';
-import type { ResolvedSubscribeOptions } from './subscribe-options.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { CurrentGroupStrategy } from './api.ts';
+import type { ResolvedSubscribeOptions } from './subscribe-options.ts';
 
 export type MemberKind = 'subscription' | 'responder';
 

@@ -1,7 +1,7 @@
-import { type ErrorOrigin, toReceivedError } from '../../base/error-body.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { ResponseSink } from './responses.js';
-import { toReceived } from '../../io/codec/data-codec.js';
+import { type ErrorOrigin, toReceivedError } from '../../base/error-body.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { ResponseSink } from './responses.ts';
+import { toReceived } from '../../io/codec/data-codec.ts';
 
 /**
  * Converts the responses and errors of a local responder, so that the requester sees them as it would from another

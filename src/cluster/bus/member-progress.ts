@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.js';
-import type { Progress } from './machine/group.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Progress } from './machine/group.ts';
 
 /**
  * Records when a member of a `least-pending` group finishes events. A *busy period* lasts while the member has

@@ -1,9 +1,9 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { ClusterError } from '../../base/errors.js';
-import type { NodeContexts } from '../rpc/node-contexts.js';
-import { findConversion } from './event-conversion.js';
-import { createSubscriptionFilter } from './subscription-filter.js';
-import type { BusEvent, BusSubscription, EventHandler, OnlyValues, SubscribeOptions } from './api.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { NodeContexts } from '../rpc/node-contexts.ts';
+import { findConversion } from './event-conversion.ts';
+import { createSubscriptionFilter } from './subscription-filter.ts';
+import type { BusEvent, BusSubscription, EventHandler, OnlyValues, SubscribeOptions } from './api.ts';
 
 /**
  * The events of some patterns as a cold Observable: each observer has its own subscription on the bus. An Observable

@@ -1,10 +1,10 @@
-import type { CancelToken } from '../../base/cancel.js';
-import { after, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { takePackedPart } from '../../io/codec/packed-parts.js';
-import type { BusEvent } from './api.js';
-import { SharedEvent } from './event.js';
-import type { ResponseSink, ResponseSource } from './responses.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { takePackedPart } from '../../io/codec/packed-parts.ts';
+import type { BusEvent } from './api.ts';
+import { SharedEvent } from './event.ts';
+import type { ResponseSink, ResponseSource } from './responses.ts';
 
 /** A recipient of a request: a responder of this node, or another node. */
 export interface RequestTarget {

@@ -1,9 +1,9 @@
-import type { Given, Resolved } from '../../config/field.js';
-import { boolean, callback, choice, code, converted, count, either, fields, size } from '../../config/kinds.js';
-import { readField } from '../../base/errors.js';
-import type { Codec } from '../../io/codec/api.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { BusHooks } from './hooks.js';
+import type { Given, Resolved } from '../../config/field.ts';
+import { boolean, callback, choice, code, converted, count, either, fields, size } from '../../config/kinds.ts';
+import { readField } from '../../base/errors.ts';
+import type { Codec } from '../../io/codec/api.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { BusHooks } from './hooks.ts';
 
 /** The fields of the option `hooks`. The full contract is documented on `BusHooks`, which applications implement. */
 const hookFields = fields({

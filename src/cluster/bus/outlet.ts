@@ -6,15 +6,15 @@
  * subscriptions, those with `overflow: 'block'`. Only one member of a *group* of subscriptions gets each event; the
  * publisher chooses its node, the *winner*.
  */
-import type { TopicPattern } from '../../base/topic.js';
-import type { ConfirmLevel, ConfirmReport, CurrentGroupStrategy, Receipt } from './api.js';
-import type { ResponseSink, ResponseSource, BusRequest } from './responses.js';
-import type { ExplainedNode } from './explain.js';
-import type { BusLinkInfo } from './link-info.js';
-import type { Progress } from './machine/group.js';
-import type { Responder } from './responder.js';
-import type { Subscriber } from './subscriber.js';
-import type { SubscriptionFilter } from './subscription-filter.js';
+import type { TopicPattern } from '../../base/topic.ts';
+import type { ConfirmLevel, ConfirmReport, CurrentGroupStrategy, Receipt } from './api.ts';
+import type { ResponseSink, ResponseSource, BusRequest } from './responses.ts';
+import type { ExplainedNode } from './explain.ts';
+import type { BusLinkInfo } from './link-info.ts';
+import type { Progress } from './machine/group.ts';
+import type { Responder } from './responder.ts';
+import type { Subscriber } from './subscriber.ts';
+import type { SubscriptionFilter } from './subscription-filter.ts';
 
 /**
  * The interface through which the bus sends events and requests to other nodes. A bus without a cluster has no outlet.

@@ -5,9 +5,9 @@
  * paused, so its values are queued.
  */
 import type { Observable } from 'rxjs';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
 import {
   checkFlag,
   checkInteger,
@@ -15,15 +15,15 @@ import {
   checkOptionNames,
   checkWord,
   optionError,
-} from '../../base/option-checks.js';
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import { captureContext } from '../../io/nodejs/async-context.js';
-import type { OverflowPolicy, PublishOptions, Receipt } from './api.js';
-import type { CreditSource } from '../rpc/credit-source.js';
-import { readCredit } from './credit-reader.js';
-import { checkEventOptions, eventOptionNames } from './event-options.js';
-import { closeSource, type Failure, SourceReader } from './source-reader.js';
-import { overflowPolicies, queueLimit } from './subscribe-options.js';
+} from '../../base/option-checks.ts';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import { captureContext } from '../../io/nodejs/async-context.ts';
+import type { OverflowPolicy, PublishOptions, Receipt } from './api.ts';
+import type { CreditSource } from '../rpc/credit-source.ts';
+import { readCredit } from './credit-reader.ts';
+import { checkEventOptions, eventOptionNames } from './event-options.ts';
+import { closeSource, type Failure, SourceReader } from './source-reader.ts';
+import { overflowPolicies, queueLimit } from './subscribe-options.ts';
 
 /** A source of events: an iterable that is read, a source that is driven by credit, or an Observable that pushes. */
 export type EventSource = AsyncIterable<unknown> | CreditSource<unknown> | Observable<unknown>;

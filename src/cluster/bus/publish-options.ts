@@ -1,11 +1,11 @@
 /** Validates the options that callers pass to the publish and request methods of the bus. */
-import { waitMaxMs } from '../../base/limits.js';
-import { checkNumber, checkOptionNames, checkWord, optionError } from '../../base/option-checks.js';
-import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.js';
-import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
-import { checkEventOptions, eventOptionNames } from './event-options.js';
-import type { BusHooks } from './hooks.js';
-import type { PublishFromOptions } from './publish-from.js';
+import { waitMaxMs } from '../../base/limits.ts';
+import { checkNumber, checkOptionNames, checkWord, optionError } from '../../base/option-checks.ts';
+import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.ts';
+import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.ts';
+import { checkEventOptions, eventOptionNames } from './event-options.ts';
+import type { BusHooks } from './hooks.ts';
+import type { PublishFromOptions } from './publish-from.ts';
 
 /** The default options. The shortcuts of the publisher compare by identity. */
 export const noOptions: PublishOptions = Object.freeze({});

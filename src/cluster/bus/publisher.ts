@@ -1,24 +1,24 @@
-import type { NodeId } from '../../base/ids.js';
-import { parsePattern } from '../../base/topic.js';
-import { toReceived } from '../../io/codec/data-codec.js';
-import type { PublishOptions, Receipt } from './api.js';
-import type { Barrier } from './barrier.js';
-import { type ChooseBypassed, applyBypass } from './bypass.js';
-import { emptyReceipt, type Recipients } from './delivery-plan.js';
+import type { NodeId } from '../../base/ids.ts';
+import { parsePattern } from '../../base/topic.ts';
+import { toReceived } from '../../io/codec/data-codec.ts';
+import type { PublishOptions, Receipt } from './api.ts';
+import type { Barrier } from './barrier.ts';
+import { type ChooseBypassed, applyBypass } from './bypass.ts';
+import { emptyReceipt, type Recipients } from './delivery-plan.ts';
 import {
   type Dispatcher,
   nothingPublished,
   type ObservedPublish,
   type PublishObserver,
   type RoutedEvent,
-} from './dispatcher.js';
-import { SharedEvent } from './event.js';
-import { hasGroupsToChoose } from './group-election.js';
-import { assertAllowed, assertSynchronous, type BusHooks, type Draft } from './hooks.js';
-import type { LocalDelivery } from './local-delivery.js';
-import type { Outlet, Route } from './outlet.js';
-import { checkHookedOptions, checkPublishOptions, noOptions } from './publish-options.js';
-import type { Subscriber } from './subscriber.js';
+} from './dispatcher.ts';
+import { SharedEvent } from './event.ts';
+import { hasGroupsToChoose } from './group-election.ts';
+import { assertAllowed, assertSynchronous, type BusHooks, type Draft } from './hooks.ts';
+import type { LocalDelivery } from './local-delivery.ts';
+import type { Outlet, Route } from './outlet.ts';
+import { checkHookedOptions, checkPublishOptions, noOptions } from './publish-options.ts';
+import type { Subscriber } from './subscriber.ts';
 
 export interface PublisherDeps {
   readonly self: NodeId;

@@ -1,23 +1,23 @@
-import { CancelSource, type CancelToken } from '../../base/cancel.js';
-import { logHandlerBug } from '../../base/handler-bugs.js';
-import { type Logger, silentLogger } from '../../base/logger.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, withoutCode } from '../../base/errors.js';
-import { estimateMutableBytes } from '../../base/heap-bytes.js';
-import type { AsyncContext } from '../../io/nodejs/async-context.js';
-import type { LateHandlers, LateWork } from '../access/late-handlers.js';
-import type { NodeContexts } from '../rpc/node-contexts.js';
-import type { WorkLimit } from '../rpc/open-context.js';
-import type { OpenStream } from '../rpc/serving/call-drain.js';
-import { LocalResponseSink } from './local-response-sink.js';
-import { traceHandler } from './bus-spans.js';
-import { OwnEvent, type SharedEvent } from './event.js';
-import { responseCredit, type ResponseSink, type ResponseSource } from './responses.js';
-import { closeSource, type Failure, SourceReader, type SourceSink } from './source-reader.js';
-import type { BusRespondContext, BusRespondHandler } from './event-bus.js';
-import type { ResolvedSubscribeOptions } from './subscribe-options.js';
-import type { SubscriptionFilter } from './subscription-filter.js';
-import type { SubscriberHost } from './subscriber.js';
+import { CancelSource, type CancelToken } from '../../base/cancel.ts';
+import { logHandlerBug } from '../../base/handler-bugs.ts';
+import { type Logger, silentLogger } from '../../base/logger.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
+import { estimateMutableBytes } from '../../base/heap-bytes.ts';
+import type { AsyncContext } from '../../io/nodejs/async-context.ts';
+import type { LateHandlers, LateWork } from '../access/late-handlers.ts';
+import type { NodeContexts } from '../rpc/node-contexts.ts';
+import type { WorkLimit } from '../rpc/open-context.ts';
+import type { OpenStream } from '../rpc/serving/call-drain.ts';
+import { LocalResponseSink } from './local-response-sink.ts';
+import { traceHandler } from './bus-spans.ts';
+import { OwnEvent, type SharedEvent } from './event.ts';
+import { responseCredit, type ResponseSink, type ResponseSource } from './responses.ts';
+import { closeSource, type Failure, SourceReader, type SourceSink } from './source-reader.ts';
+import type { BusRespondContext, BusRespondHandler } from './event-bus.ts';
+import type { ResolvedSubscribeOptions } from './subscribe-options.ts';
+import type { SubscriptionFilter } from './subscription-filter.ts';
+import type { SubscriberHost } from './subscriber.ts';
 
 /**
  * One handler registered with `respond` on this node. `BusRequests` calls `handle` for each request, whether it comes

@@ -3,7 +3,7 @@
  * look alike to the requester. The requester passes a `ResponseSink`, which receives the responses. It gets a
  * `ResponseSource` back, through which it cancels or grants *credit*, the permission to send more responses.
  */
-import type { ClusterError } from '../../base/errors.js';
+import type { ClusterError } from '../../base/errors.ts';
 
 /** A request as it is sent to one node. */
 export interface BusRequest {

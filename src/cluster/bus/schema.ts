@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { isThenable } from '../../base/thenable.js';
-import type { validateValue } from '../../io/codec/validate-value.js';
+import { ClusterError } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { isThenable } from '../../base/thenable.ts';
+import type { validateValue } from '../../io/codec/validate-value.ts';
 
 /** The subset of Standard Schema that the bus needs. Any library that implements the standard is compatible. */
 export interface StandardSchema {

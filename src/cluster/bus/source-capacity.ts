@@ -1,8 +1,8 @@
-import { isFreeStrategy } from './machine/group.js';
-import { isFull, type LocalDelivery } from './local-delivery.js';
-import type { Outlet, RouteGroup } from './outlet.js';
-import type { RecipientGroup } from './delivery-plan.js';
-import type { Subscriber } from './subscriber.js';
+import { isFreeStrategy } from './machine/group.ts';
+import { isFull, type LocalDelivery } from './local-delivery.ts';
+import type { Outlet, RouteGroup } from './outlet.ts';
+import type { RecipientGroup } from './delivery-plan.ts';
+import type { Subscriber } from './subscriber.ts';
 
 /**
  * Backpressure for `publishFrom`, which publishes the values of a *source* such as an async iterable. The source may

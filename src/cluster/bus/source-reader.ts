@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.js';
-import { nextTurn } from '../../base/time/waiting.js';
+import type { Clock } from '../../base/clock.ts';
+import { nextTurn } from '../../base/time/waiting.ts';
 
 /** Receives the values that a `SourceReader` reads. */
 export interface SourceSink {

@@ -5,7 +5,7 @@
  * peer. A *lossless* subscription, one with `overflow: 'block'`, has its own, so that its backpressure slows nobody
  * else.
  */
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError } from '../../base/errors.ts';
 import {
   checkFlag,
   checkFunction,
@@ -14,8 +14,8 @@ import {
   checkOptionNames,
   checkWord,
   optionError,
-} from '../../base/option-checks.js';
-import { findLaneError } from './machine/interest-row.js';
+} from '../../base/option-checks.ts';
+import { findLaneError } from './machine/interest-row.ts';
 import {
   type CurrentGroupStrategy,
   deprecatedGroupStrategies,
@@ -24,12 +24,12 @@ import {
   groupStrategies,
   type OverflowPolicy,
   type SubscribeOptions,
-} from './api.js';
-import { findReceiverVersion } from './event-version.js';
-import type { SubscriptionFilter } from './subscription-filter.js';
-import { hasTopic } from './responses.js';
-import type { TopicPartition } from '../../base/partition.js';
-import { awaitedHandler, onlyPartition, reportsFailures, type SinkOptions } from './bypass.js';
+} from './api.ts';
+import { findReceiverVersion } from './event-version.ts';
+import type { SubscriptionFilter } from './subscription-filter.ts';
+import { hasTopic } from './responses.ts';
+import type { TopicPartition } from '../../base/partition.ts';
+import { awaitedHandler, onlyPartition, reportsFailures, type SinkOptions } from './bypass.ts';
 
 /** Internal option that marks a subscription, responder or consumer of scalebus itself. `createBuiltInBus` sets it. */
 export const builtIn: unique symbol = Symbol.for('scalebus.builtIn');

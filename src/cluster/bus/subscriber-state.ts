@@ -1,12 +1,12 @@
-import type { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import type { MonotonicMs } from '../../base/clock.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { AsyncContext } from '../../io/nodejs/async-context.js';
-import type { BusEvent } from './api.js';
-import type { SharedEvent } from './event.js';
-import type { Barrier } from './barrier.js';
-import type { HandlerMeter } from './handler-meter.js';
-import type { MemberProgress } from './member-progress.js';
+import type { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { AsyncContext } from '../../io/nodejs/async-context.ts';
+import type { BusEvent } from './api.ts';
+import type { SharedEvent } from './event.ts';
+import type { Barrier } from './barrier.ts';
+import type { HandlerMeter } from './handler-meter.ts';
+import type { MemberProgress } from './member-progress.ts';
 
 /**
  * The rarely needed state of a `Subscriber`, which is one subscription of the bus: for asynchronous handlers, for

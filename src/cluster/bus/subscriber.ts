@@ -1,8 +1,8 @@
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { isBadMessage } from '../../base/failures.js';
-import type { Logger } from '../../base/logger.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { isBadMessage } from '../../base/failures.ts';
+import type { Logger } from '../../base/logger.ts';
 import type {
   BusEvent,
   BusFault,
@@ -11,20 +11,20 @@ import type {
   Gap,
   SubscriptionStats,
   SubscriptionTiming,
-} from './api.js';
-import type { Counter } from '../../io/metrics/api.js';
-import type { Tracing } from '../../io/metrics/tracing.js';
-import { captureContext } from '../../io/nodejs/async-context.js';
-import { traceHandler } from './bus-spans.js';
-import { OwnEvent, type SharedEvent } from './event.js';
-import type { Barrier } from './barrier.js';
-import type { HandlerMeter } from './handler-meter.js';
-import type { Progress } from './machine/group.js';
-import { instantProgress, MemberProgress } from './member-progress.js';
-import { type SettleCallbacks, type SharedResult, SubscriberState, type QueuedEvent } from './subscriber-state.js';
-import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.js';
-import { isThenable } from '../../base/thenable.js';
-import type { SubscriptionFilter } from './subscription-filter.js';
+} from './api.ts';
+import type { Counter } from '../../io/metrics/api.ts';
+import type { Tracing } from '../../io/metrics/tracing.ts';
+import { captureContext } from '../../io/nodejs/async-context.ts';
+import { traceHandler } from './bus-spans.ts';
+import { OwnEvent, type SharedEvent } from './event.ts';
+import type { Barrier } from './barrier.ts';
+import type { HandlerMeter } from './handler-meter.ts';
+import type { Progress } from './machine/group.ts';
+import { instantProgress, MemberProgress } from './member-progress.ts';
+import { type SettleCallbacks, type SharedResult, SubscriberState, type QueuedEvent } from './subscriber-state.ts';
+import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.ts';
+import { isThenable } from '../../base/thenable.ts';
+import type { SubscriptionFilter } from './subscription-filter.ts';
 
 /** The services of the bus that all its subscriptions share. */
 export interface SubscriberHost {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import { checkOptionNames, optionError } from '../../base/option-checks.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkOptionNames, optionError } from '../../base/option-checks.ts';
 import {
   matchesPattern,
   matchesSegments,
@@ -7,8 +7,8 @@ import {
   PlainPattern,
   topicToSegments,
   type TopicPattern,
-} from '../../base/topic.js';
-import type { OnlyValues } from './api.js';
+} from '../../base/topic.ts';
+import type { OnlyValues } from './api.ts';
 
 /**
  * Which topics a subscription gets: its patterns, and the set in `only`. A pattern can *capture* a segment by name, as

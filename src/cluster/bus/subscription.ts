@@ -1,8 +1,8 @@
-import { after, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { waitMaxMs } from '../../base/limits.js';
-import { checkNumber, checkOptionNames, checkWord } from '../../base/option-checks.js';
-import type { BusSubscription, OnlyValues, SubscriptionStats } from './api.js';
+import { after, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { waitMaxMs } from '../../base/limits.ts';
+import { checkNumber, checkOptionNames, checkWord } from '../../base/option-checks.ts';
+import type { BusSubscription, OnlyValues, SubscriptionStats } from './api.ts';
 
 /**
  * The bus operations behind a handle. `Part` is the `Subscriber` or `Responder` that the handle stands for. All handles

@@ -3,11 +3,11 @@
  * *deliveries*: one message passed to one recipient, such as a rule. A *turn* is one iteration of the event loop, and a
  * tenant's *slice* is its budget of deliveries and time in that turn.
  */
-import { after, type CancelTimer, type Clock, setSharedTimer } from '../../base/clock.js';
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { perClock } from '../../base/time/per-clock.js';
-import { endTurnWith } from '../../base/time/slices.js';
+import { after, type CancelTimer, type Clock, setSharedTimer } from '../../base/clock.ts';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { perClock } from '../../base/time/per-clock.ts';
+import { endTurnWith } from '../../base/time/slices.ts';
 
 /**
  * Maximum deliveries of one tenant per turn of the event loop. Each takes up to 20 µs. Turns must stay short, because

@@ -1,7 +1,7 @@
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import type { SocketReads } from './socket-reads.js';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import type { SocketReads } from './socket-reads.ts';
 
 /**
  * Makes a callback type bivariant. The compiler checks a plain callback in one direction only, and would then reject a

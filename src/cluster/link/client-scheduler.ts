@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.js';
-import { endTurnWith, type Sliced } from '../../base/time/slices.js';
+import type { Clock } from '../../base/clock.ts';
+import { endTurnWith, type Sliced } from '../../base/time/slices.ts';
 
 /** Work of one link that can pause after each step. */
 export interface ClientWork {

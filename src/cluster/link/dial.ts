@@ -1,12 +1,12 @@
-import { type Address, findAddress } from '../../base/address.js';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import type { Connection, Connections, DialFailure } from '../../io/transport/connections.js';
-import { findTlsError } from '../../io/transport/tls-errors.js';
-import type { LinkPeer } from './api.js';
-import { ClusterError } from '../../base/errors.js';
-import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.js';
-import type { LinkHub } from './link-hub.js';
-import type { RsocketLink } from './rsocket-link.js';
+import { type Address, findAddress } from '../../base/address.ts';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import type { Connection, Connections, DialFailure } from '../../io/transport/connections.ts';
+import { findTlsError } from '../../io/transport/tls-errors.ts';
+import type { LinkPeer } from './api.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.ts';
+import type { LinkHub } from './link-hub.ts';
+import type { RsocketLink } from './rsocket-link.ts';
 
 /**
  * How one dial ended. `'welcome'` means that the handshake has succeeded. The link is not up yet: the caller decides

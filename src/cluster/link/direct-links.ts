@@ -1,9 +1,9 @@
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Link } from './api.js';
-import { Dial, type DialDeps, type DialOutcome } from './dial.js';
-import { dialThrough } from './relay.js';
-import type { RsocketLink } from './rsocket-link.js';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Link } from './api.ts';
+import { Dial, type DialDeps, type DialOutcome } from './dial.ts';
+import { dialThrough } from './relay.ts';
+import type { RsocketLink } from './rsocket-link.ts';
 
 const dialTimeoutMs = 2000;
 const namesMax = 256;

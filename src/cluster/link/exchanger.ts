@@ -1,10 +1,10 @@
-import { after, type Clock } from '../../base/clock.js';
-import { emptyBytes } from '../../base/bytes.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import type { ExchangeRequest, Link, StreamSink } from './api.js';
-import { Dial, type DialDeps } from './dial.js';
-import type { LinkHub } from './link-hub.js';
-import type { LinkOptions } from './link-options.js';
+import { after, type Clock } from '../../base/clock.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import type { ExchangeRequest, Link, StreamSink } from './api.ts';
+import { Dial, type DialDeps } from './dial.ts';
+import type { LinkHub } from './link-hub.ts';
+import type { LinkOptions } from './link-options.ts';
 
 /**
  * Implements `Links.exchange`, which sends one request to a node and receives its response, even if there is no link to

@@ -1,12 +1,12 @@
-import { errorText, readField, withoutCode } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { LinkPeer } from './api.js';
-import { connectionErrorCodes } from './machine/frame.js';
-import type { Setup, SetupRefusal } from './machine/setup.js';
-import type { AccountLogin, LinkOptions, RsocketClient } from './link-options.js';
-import type { RsocketLink } from './rsocket-link.js';
-import { compositeMime, linkMime, scalecubeMime } from './stream-kinds.js';
-import type { GuessLimit } from '../access/guess-limit.js';
+import { errorText, readField, withoutCode } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { LinkPeer } from './api.ts';
+import { connectionErrorCodes } from './machine/frame.ts';
+import type { Setup, SetupRefusal } from './machine/setup.ts';
+import type { AccountLogin, LinkOptions, RsocketClient } from './link-options.ts';
+import type { RsocketLink } from './rsocket-link.ts';
+import { compositeMime, linkMime, scalecubeMime } from './stream-kinds.ts';
+import type { GuessLimit } from '../access/guess-limit.ts';
 
 /**
  * Accepts or rejects the SETUP frame, the first frame of an incoming RSocket connection. Nodes and *guests* (scalebus

@@ -1,6 +1,6 @@
-import type { Connection } from '../../io/transport/connections.js';
-import type { ClientScheduler, ClientWork } from './client-scheduler.js';
-import { FrameCutter } from './machine/frame-cutter.js';
+import type { Connection } from '../../io/transport/connections.ts';
+import type { ClientScheduler, ClientWork } from './client-scheduler.ts';
+import { FrameCutter } from './machine/frame-cutter.ts';
 
 /** The link that a `FrameIntake` feeds. */
 export interface IntakeOwner {

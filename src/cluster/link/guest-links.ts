@@ -1,22 +1,22 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { Connection, Connections } from '../../io/transport/connections.js';
-import type { ExchangeRequest, Link, LinkEvent, Links, StreamAcceptor, StreamKind } from './api.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { Secrets } from '../../base/secrets.js';
-import { Dial, type DialDeps, type DialOutcome } from './dial.js';
-import { DirectLinks } from './direct-links.js';
-import { Exchanger } from './exchanger.js';
-import type { HelloIntent } from './hello-dialer.js';
-import { StreamDrain } from './stream-drain.js';
-import { LinkHub, refuse } from './link-hub.js';
-import type { LinkOptions } from './link-options.js';
-import type { RsocketLink } from './rsocket-link.js';
-import { compositeMime } from './stream-kinds.js';
-import { connectionErrorCodes } from './machine/frame.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Connection, Connections } from '../../io/transport/connections.ts';
+import type { ExchangeRequest, Link, LinkEvent, Links, StreamAcceptor, StreamKind } from './api.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { Dial, type DialDeps, type DialOutcome } from './dial.ts';
+import { DirectLinks } from './direct-links.ts';
+import { Exchanger } from './exchanger.ts';
+import type { HelloIntent } from './hello-dialer.ts';
+import { StreamDrain } from './stream-drain.ts';
+import { LinkHub, refuse } from './link-hub.ts';
+import type { LinkOptions } from './link-options.ts';
+import type { RsocketLink } from './rsocket-link.ts';
+import { compositeMime } from './stream-kinds.ts';
+import { connectionErrorCodes } from './machine/frame.ts';
 
 export interface GuestLinksDeps {
   /** The guest's name. It must differ from the names of all members. */

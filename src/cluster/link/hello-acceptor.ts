@@ -1,9 +1,9 @@
-import { ignoringSink } from './machine/ignoring-sink.js';
-import { isNodeName } from '../../base/ids.js';
-import { emptyBytes } from '../../base/bytes.js';
-import { textToBytes } from '../../base/text.js';
-import { type IncomingStream, type LinkPeer, type Stream, type StreamSink, streamErrorCodes } from './api.js';
-import { commonVersion, type HelloDeps, type HelloRefusal, introduce, isOtherCluster, toPeer } from './hello-dialer.js';
+import { ignoringSink } from './machine/ignoring-sink.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { textToBytes } from '../../base/text.ts';
+import { type IncomingStream, type LinkPeer, type Stream, type StreamSink, streamErrorCodes } from './api.ts';
+import { commonVersion, type HelloDeps, type HelloRefusal, introduce, isOtherCluster, toPeer } from './hello-dialer.ts';
 import {
   decodeHello,
   encodeHello,
@@ -15,11 +15,11 @@ import {
   splitProof,
   type Transcript,
   withProof,
-} from './hello-message.js';
-import type { GuessLimit, LoginAttempt } from '../access/guess-limit.js';
-import type { LinkErrorLog } from './link-error-log.js';
-import { remoteToHost } from '../../base/ip-range.js';
-import { must } from '../../base/assert.js';
+} from './hello-message.ts';
+import type { GuessLimit, LoginAttempt } from '../access/guess-limit.ts';
+import type { LinkErrorLog } from './link-error-log.ts';
+import { remoteToHost } from '../../base/ip-range.ts';
+import { must } from '../../base/assert.ts';
 
 /** A hello whose proof is valid. The owner calls either `welcome` or `refuse` once, now or later. */
 export interface AuthenticatedHello {

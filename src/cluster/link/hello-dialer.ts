@@ -1,7 +1,7 @@
-import { emptyBytes } from '../../base/bytes.js';
-import type { WireVersions } from '../../base/limits.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import { bytesToText } from '../../base/text.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { WireVersions } from '../../base/limits.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import { bytesToText } from '../../base/text.ts';
 
 import {
   labelCapability,
@@ -10,9 +10,9 @@ import {
   type StreamFault,
   type StreamSink,
   traitPrefix,
-} from './api.js';
-import type { Secrets } from '../../base/secrets.js';
-import { connectionErrorCodes } from './machine/frame.js';
+} from './api.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { connectionErrorCodes } from './machine/frame.ts';
 import {
   decodeHello,
   encodeHello,
@@ -24,11 +24,11 @@ import {
   splitProof,
   type Transcript,
   withProof,
-} from './hello-message.js';
-import type { LinkOptions } from './link-options.js';
-import type { RsocketLink } from './rsocket-link.js';
-import { helloByte } from './stream-kinds.js';
-import { isRestoredLabel } from '../../base/restored-label.js';
+} from './hello-message.ts';
+import type { LinkOptions } from './link-options.ts';
+import type { RsocketLink } from './rsocket-link.ts';
+import { helloByte } from './stream-kinds.ts';
+import { isRestoredLabel } from '../../base/restored-label.ts';
 
 /** The identity that this node presents in the handshake. */
 export interface Introduction {

@@ -13,11 +13,11 @@
  * both nonces, versions and capabilities. A message is a version byte (1), a kind byte, and fields of (tag, length,
  * bytes). Unknown tags are skipped.
  */
-import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
-import { isNodeName } from '../../base/ids.js';
-import { nodeNameBytesMax } from '../../base/limits.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { Secrets } from '../../base/secrets.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { nodeNameBytesMax } from '../../base/limits.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { Secrets } from '../../base/secrets.ts';
 
 /** A node's description of itself in a hello or a challenge. */
 export interface HelloMessage {

@@ -1,24 +1,24 @@
-import { after } from '../../base/clock.js';
-import type { Connection } from '../../io/transport/connections.js';
-import type { IncomingStream, LinkPeer, StreamSink } from './api.js';
-import type { Membership } from '../membership/api.js';
-import type { Setup, SetupRefusal } from './machine/setup.js';
-import { ForeignSetup } from './foreign-setup.js';
-import { HelloAcceptor, type AuthenticatedHello } from './hello-acceptor.js';
-import { type HelloDeps, isCertifiedAs } from './hello-dialer.js';
-import { guestNamePrefix } from './hello-message.js';
-import type { LinkErrorLog } from './link-error-log.js';
-import { type LinkHub, refuse } from './link-hub.js';
-import type { LinkOptions } from './link-options.js';
-import type { RsocketLink } from './rsocket-link.js';
-import { type HelloVerdict, judgeHello, type CurrentLinkState } from './tie-break.js';
+import { after } from '../../base/clock.ts';
+import type { Connection } from '../../io/transport/connections.ts';
+import type { IncomingStream, LinkPeer, StreamSink } from './api.ts';
+import type { Membership } from '../membership/api.ts';
+import type { Setup, SetupRefusal } from './machine/setup.ts';
+import { ForeignSetup } from './foreign-setup.ts';
+import { HelloAcceptor, type AuthenticatedHello } from './hello-acceptor.ts';
+import { type HelloDeps, isCertifiedAs } from './hello-dialer.ts';
+import { guestNamePrefix } from './hello-message.ts';
+import type { LinkErrorLog } from './link-error-log.ts';
+import { type LinkHub, refuse } from './link-hub.ts';
+import type { LinkOptions } from './link-options.ts';
+import type { RsocketLink } from './rsocket-link.ts';
+import { type HelloVerdict, judgeHello, type CurrentLinkState } from './tie-break.ts';
 import {
   type UnauthenticatedDropReason,
   UnauthenticatedLimit,
   type UnauthenticatedLimitDeps,
-} from '../../io/transport/unauthenticated-limit.js';
-import type { createWebSocketDetector } from '../../io/transport/websocket-detector.js';
-import type { GuessLimit } from '../access/guess-limit.js';
+} from '../../io/transport/unauthenticated-limit.ts';
+import type { createWebSocketDetector } from '../../io/transport/websocket-detector.ts';
+import type { GuessLimit } from '../access/guess-limit.ts';
 
 export interface LinkAcceptorDeps extends UnauthenticatedLimitDeps {
   readonly membership: Membership;

@@ -1,10 +1,10 @@
-import type { MonotonicMs } from '../../base/clock.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { IncomingStream, LinkEndReason, Stream, StreamRequest, StreamSink } from './api.js';
-import { longCapability, RsocketEngine, type EngineDeps } from './machine/rsocket-engine.js';
-import type { EngineOptions } from './machine/rsocket-options.js';
-import type { Setup, SetupRefusal } from './machine/setup.js';
-import type { RsocketCounters } from './machine/stream.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { IncomingStream, LinkEndReason, Stream, StreamRequest, StreamSink } from './api.ts';
+import { longCapability, RsocketEngine, type EngineDeps } from './machine/rsocket-engine.ts';
+import type { EngineOptions } from './machine/rsocket-options.ts';
+import type { Setup, SetupRefusal } from './machine/setup.ts';
+import type { RsocketCounters } from './machine/stream.ts';
 
 /**
  * The RSocket protocol implementation behind one *link*, a connection to a node or client. The link passes received

@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { Listeners } from '../../base/listeners.js';
-import type { LogFields, Logger } from '../../base/logger.js';
+import type { Clock } from '../../base/clock.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { LogFields, Logger } from '../../base/logger.ts';
 
 /** A link error that an operator must fix. */
 export type LinkErrorKind = keyof typeof messages;

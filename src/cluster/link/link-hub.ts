@@ -1,12 +1,12 @@
-import { ignoringSink } from './machine/ignoring-sink.js';
-import { assert } from '../../base/assert.js';
-import type { Clock } from '../../base/clock.js';
-import { hashText } from '../../base/hash.js';
-import type { NodeId } from '../../base/ids.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { textToBytes } from '../../base/text.js';
-import type { Connection } from '../../io/transport/connections.js';
+import { ignoringSink } from './machine/ignoring-sink.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { hashText } from '../../base/hash.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { textToBytes } from '../../base/text.ts';
+import type { Connection } from '../../io/transport/connections.ts';
 import {
   type IncomingStream,
   type LinkEndReason,
@@ -16,18 +16,18 @@ import {
   type StreamKind,
   type StreamSink,
   streamErrorCodes,
-} from './api.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
-import { SlabPool } from './machine/send-buffer.js';
-import type { Setup, SetupRefusal } from './machine/setup.js';
-import { ClientScheduler } from './client-scheduler.js';
-import { createOwnEngine, type EngineFactory } from './link-engine.js';
-import { LinkErrorLog } from './link-error-log.js';
-import { LinkMetrics } from './link-metrics.js';
-import type { LinkOptions } from './link-options.js';
-import { type LinkOwner, RsocketLink, type SetupMimes } from './rsocket-link.js';
-import { findKind, helloByte, kindBytes } from './stream-kinds.js';
+} from './api.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { UnreadBytes } from '../../io/transport/unread-bytes.ts';
+import { SlabPool } from './machine/send-buffer.ts';
+import type { Setup, SetupRefusal } from './machine/setup.ts';
+import { ClientScheduler } from './client-scheduler.ts';
+import { createOwnEngine, type EngineFactory } from './link-engine.ts';
+import { LinkErrorLog } from './link-error-log.ts';
+import { LinkMetrics } from './link-metrics.ts';
+import type { LinkOptions } from './link-options.ts';
+import { type LinkOwner, RsocketLink, type SetupMimes } from './rsocket-link.ts';
+import { findKind, helloByte, kindBytes } from './stream-kinds.ts';
 
 /**
  * The core that `LinkManager` (for a member of the cluster) and `GuestLinks` (for a program that connects without

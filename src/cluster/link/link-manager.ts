@@ -1,11 +1,11 @@
 /** The dependencies of `LinkManager`. */
-import { findAddress } from '../../base/address.js';
-import { after, type Clock } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import type { Connection, Connections, DialFailure } from '../../io/transport/connections.js';
+import { findAddress } from '../../base/address.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import type { Connection, Connections, DialFailure } from '../../io/transport/connections.ts';
 import type {
   ExchangeRequest,
   Link,
@@ -15,26 +15,26 @@ import type {
   Links,
   StreamAcceptor,
   StreamKind,
-} from './api.js';
-import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
-import type { Secrets } from '../../base/secrets.js';
-import type { DialDeps, DialOutcome } from './dial.js';
-import { DirectLinks } from './direct-links.js';
-import { Exchanger } from './exchanger.js';
-import { type EpochMemory, type HelloDeps, type HelloRefusal, type Introduction } from './hello-dialer.js';
-import { StreamDrain } from './stream-drain.js';
-import { type HubEvents, LinkHub } from './link-hub.js';
-import type { EngineFactory } from './link-engine.js';
-import { type LinkErrorKind, LinkErrorLog } from './link-error-log.js';
-import type { LinkOptions } from './link-options.js';
-import { LinkWatch } from './link-watch.js';
-import { type DialTarget, PeerDialer } from './peer-dialer.js';
-import type { RsocketLink } from './rsocket-link.js';
-import { LinkAcceptor, type LinkAcceptorDeps } from './link-acceptor.js';
-import { judgeHello } from './tie-break.js';
-import type { GuessLimit } from '../access/guess-limit.js';
+} from './api.ts';
+import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { UnreadBytes } from '../../io/transport/unread-bytes.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import type { DialDeps, DialOutcome } from './dial.ts';
+import { DirectLinks } from './direct-links.ts';
+import { Exchanger } from './exchanger.ts';
+import { type EpochMemory, type HelloDeps, type HelloRefusal, type Introduction } from './hello-dialer.ts';
+import { StreamDrain } from './stream-drain.ts';
+import { type HubEvents, LinkHub } from './link-hub.ts';
+import type { EngineFactory } from './link-engine.ts';
+import { type LinkErrorKind, LinkErrorLog } from './link-error-log.ts';
+import type { LinkOptions } from './link-options.ts';
+import { LinkWatch } from './link-watch.ts';
+import { type DialTarget, PeerDialer } from './peer-dialer.ts';
+import type { RsocketLink } from './rsocket-link.ts';
+import { LinkAcceptor, type LinkAcceptorDeps } from './link-acceptor.ts';
+import { judgeHello } from './tie-break.ts';
+import type { GuessLimit } from '../access/guess-limit.ts';
 
 export interface LinkManagerDeps extends Pick<LinkAcceptorDeps, 'createWebSocketDetector'> {
   /** This node; `address` is the one that others dial. */

@@ -1,6 +1,6 @@
-import type { Counter, Metrics } from '../../io/metrics/api.js';
-import type { RsocketCounters } from './machine/stream.js';
-import { declareCounter } from '../../io/metrics/declared-metric.js';
+import type { Counter, Metrics } from '../../io/metrics/api.ts';
+import type { RsocketCounters } from './machine/stream.ts';
+import { declareCounter } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of links. */
 const linkMetrics = {

@@ -3,11 +3,11 @@
  * program that is not a member, such as the command line), or an RSocket client (any other RSocket program). "Hello" is
  * the handshake in which members and guests authenticate.
  */
-import { ClusterError } from '../../base/errors.js';
-import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { PeerCertificate } from '../../io/transport/connections.js';
-import { type EngineOptions, resolveEngineOptions } from './machine/rsocket-options.js';
+import { ClusterError } from '../../base/errors.ts';
+import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { PeerCertificate } from '../../io/transport/connections.ts';
+import { type EngineOptions, resolveEngineOptions } from './machine/rsocket-options.ts';
 
 /** Options of the links of a node or guest. */
 export interface LinkOptions {

@@ -1,19 +1,19 @@
-import type { CancelTimer } from '../../base/clock.js';
-import { emptyBytes } from '../../base/bytes.js';
-import { isNodeName } from '../../base/ids.js';
-import { nodeNameBytesMax } from '../../base/limits.js';
-import type { Logger } from '../../base/logger.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { onGrid } from '../../base/time/grid.js';
-import type { Member, Membership } from '../membership/api.js';
-import type { IncomingStream, Link, LinkPeer, StreamSink } from './api.js';
-import { Dial, type DialDeps } from './dial.js';
-import { refuse } from './link-hub.js';
-import { LinklessWatch } from './linkless-watch.js';
-import { ignoringSink } from './machine/ignoring-sink.js';
-import { dialThrough, Relay, relayCapability } from './relay.js';
-import type { RsocketLink } from './rsocket-link.js';
-import { winsTieBreak } from './tie-break.js';
+import type { CancelTimer } from '../../base/clock.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { nodeNameBytesMax } from '../../base/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import type { Member, Membership } from '../membership/api.ts';
+import type { IncomingStream, Link, LinkPeer, StreamSink } from './api.ts';
+import { Dial, type DialDeps } from './dial.ts';
+import { refuse } from './link-hub.ts';
+import { LinklessWatch } from './linkless-watch.ts';
+import { ignoringSink } from './machine/ignoring-sink.ts';
+import { dialThrough, Relay, relayCapability } from './relay.ts';
+import type { RsocketLink } from './rsocket-link.ts';
+import { winsTieBreak } from './tie-break.ts';
 
 // Durations are counted in checks, one every `watchMs`, so a stall of this process counts as a single check.
 /** Checks without data after which a link gets a KEEPALIVE. */

@@ -1,8 +1,8 @@
-import type { MonotonicMs } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { Member, Membership } from '../membership/api.js';
-import { Dial, type DialDeps } from './dial.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Member, Membership } from '../membership/api.ts';
+import { Dial, type DialDeps } from './dial.ts';
 
 /**
  * Number of periodic checks after which an outage, a period in which no link receives data, ends if no gossip datagram

@@ -1,10 +1,10 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import { jitterMs, type Random } from '../../base/random.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { Dial, type DialDeps, type DialOutcome } from './dial.js';
-import type { LinkOptions } from './link-options.js';
-import { winsTieBreak } from './tie-break.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { jitterMs, type Random } from '../../base/random.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { Dial, type DialDeps, type DialOutcome } from './dial.ts';
+import type { LinkOptions } from './link-options.ts';
+import { winsTieBreak } from './tie-break.ts';
 
 /**
  * Dials one member until there is a link (an authenticated connection), with exponential backoff and jitter.

@@ -4,15 +4,15 @@
  * bytes in both directions. TLS and the handshake run end to end, so the relay can neither read a link with TLS nor
  * impersonate one of its sides.
  */
-import { emptyBytes } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import { nodeNameBytesMax } from '../../base/limits.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { Connection } from '../../io/transport/connections.js';
-import type { IncomingStream, Link, StreamSink } from './api.js';
-import { type DialDeps, toAddress } from './dial.js';
-import { refuse } from './link-hub.js';
-import { type DialGuard, StreamConnection, windowItems } from './stream-connection.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { nodeNameBytesMax } from '../../base/limits.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { Connection } from '../../io/transport/connections.ts';
+import type { IncomingStream, Link, StreamSink } from './api.ts';
+import { type DialDeps, toAddress } from './dial.ts';
+import { refuse } from './link-hub.ts';
+import { type DialGuard, StreamConnection, windowItems } from './stream-connection.ts';
 
 /** Capability of a node that can act as a relay and understands that a link is relayed. */
 export const relayCapability = 'relay';

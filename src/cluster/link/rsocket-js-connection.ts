@@ -1,5 +1,5 @@
 import type { Flowable } from 'rsocket-flowable';
-import type { JsFrame, JsStatus, JsTransport, RsocketJs } from './rsocket-js-module.js';
+import type { JsFrame, JsStatus, JsTransport, RsocketJs } from './rsocket-js-module.ts';
 
 /**
  * The transport through which the rsocket-js library sends and receives frames, when a node uses that library instead

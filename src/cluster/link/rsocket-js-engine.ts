@@ -8,13 +8,13 @@
  * - It drops items beyond the credit.
  * - It reassembles fragments without a limit and in quadratic time, so the adapter passes it only whole frames.
  */
-import { emptyBytes } from '../../base/bytes.js';
-import type { MonotonicMs } from '../../base/clock.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { plainErrorBody } from '../../base/error-body.js';
-import { frameBytesMax } from '../../base/limits.js';
-import { PayloadView } from '../../base/payload-view.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { plainErrorBody } from '../../base/error-body.ts';
+import { frameBytesMax } from '../../base/limits.ts';
+import { PayloadView } from '../../base/payload-view.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
 import {
   type IncomingStream,
   type Interaction,
@@ -24,21 +24,21 @@ import {
   type StreamRequest,
   type StreamSink,
   streamErrorCodes,
-} from './api.js';
-import type { RsocketEffects } from './machine/rsocket-effects.js';
-import type { EngineDeps } from './machine/rsocket-engine.js';
-import * as frame from './machine/frame.js';
-import { FrameReader, type FrameTarget } from './machine/frame-reader.js';
-import { JoinedFrames, type RefusedPayload } from './machine/joined-frames.js';
-import type { EngineOptions } from './machine/rsocket-options.js';
-import { decodeSetup, isSetupRefusal, type Setup, type SetupRefusal } from './machine/setup.js';
-import { newCounters, type RsocketCounters } from './machine/stream.js';
-import type { EngineFactory, LinkEngine } from './link-engine.js';
-import { endlessMs, RsocketJsConnection, encodeErrorMessage, toNodeBytes } from './rsocket-js-connection.js';
-import type { JsSocket, RsocketJs } from './rsocket-js-module.js';
-import { openJsStream } from './rsocket-js-requester.js';
-import { type BeginStream, createJsResponder, type JsEndpoints } from './rsocket-js-responder.js';
-import { type JsPayload, type RsocketJsHost, RsocketJsStream } from './rsocket-js-stream.js';
+} from './api.ts';
+import type { RsocketEffects } from './machine/rsocket-effects.ts';
+import type { EngineDeps } from './machine/rsocket-engine.ts';
+import * as frame from './machine/frame.ts';
+import { FrameReader, type FrameTarget } from './machine/frame-reader.ts';
+import { JoinedFrames, type RefusedPayload } from './machine/joined-frames.ts';
+import type { EngineOptions } from './machine/rsocket-options.ts';
+import { decodeSetup, isSetupRefusal, type Setup, type SetupRefusal } from './machine/setup.ts';
+import { newCounters, type RsocketCounters } from './machine/stream.ts';
+import type { EngineFactory, LinkEngine } from './link-engine.ts';
+import { endlessMs, RsocketJsConnection, encodeErrorMessage, toNodeBytes } from './rsocket-js-connection.ts';
+import type { JsSocket, RsocketJs } from './rsocket-js-module.ts';
+import { openJsStream } from './rsocket-js-requester.ts';
+import { type BeginStream, createJsResponder, type JsEndpoints } from './rsocket-js-responder.ts';
+import { type JsPayload, type RsocketJsHost, RsocketJsStream } from './rsocket-js-stream.ts';
 
 /** Creates engines that run on rsocket-js, for `createEngine` of `LinkManager`. */
 export function rsocketJsEngines(js: RsocketJs): EngineFactory {

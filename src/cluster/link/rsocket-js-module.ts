@@ -3,7 +3,7 @@
  * RSocket engine. The adapter for it is `rsocket-js-engine.ts`.
  */
 import type * as core from 'rsocket-core';
-import { loadPeer, type Peers } from '../../io/nodejs/optional-peers.js';
+import { loadPeer, type Peers } from '../../io/nodejs/optional-peers.ts';
 
 /** The parts of rsocket-js 0.0.27 that the adapter uses. */
 export type RsocketJs = Peers['rsocket'];

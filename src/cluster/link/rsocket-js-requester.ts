@@ -4,11 +4,11 @@
  * subscriber for this side's items.
  */
 import type { Flowable } from 'rsocket-flowable';
-import { emptyBytes } from '../../base/bytes.js';
-import { textToBytes } from '../../base/text.js';
-import { type StreamFault, streamErrorCodes } from './api.js';
-import type { JsSocket, RsocketJs } from './rsocket-js-module.js';
-import type { JsPayload, RsocketJsStream } from './rsocket-js-stream.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { textToBytes } from '../../base/text.ts';
+import { type StreamFault, streamErrorCodes } from './api.ts';
+import type { JsSocket, RsocketJs } from './rsocket-js-module.ts';
+import type { JsPayload, RsocketJsStream } from './rsocket-js-stream.ts';
 
 /** The request that opens a stream. */
 export interface JsRequest {

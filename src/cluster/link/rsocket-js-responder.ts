@@ -3,11 +3,11 @@
  * turns each request of a peer, which the library handles as a `Single` or a `Flowable`, into a stream of this package.
  */
 import type { Flowable, Single } from 'rsocket-flowable';
-import { emptyBytes } from '../../base/bytes.js';
-import type { Interaction } from './api.js';
-import type { JsResponder, RsocketJs } from './rsocket-js-module.js';
-import { toStreamFailure } from './rsocket-js-requester.js';
-import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from './rsocket-js-stream.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { Interaction } from './api.ts';
+import type { JsResponder, RsocketJs } from './rsocket-js-module.ts';
+import { toStreamFailure } from './rsocket-js-requester.ts';
+import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from './rsocket-js-stream.ts';
 
 /**
  * Passes a request to the module that serves its kind, and connects the stream to the library's subscriber and

@@ -1,9 +1,9 @@
-import { ignoringSink } from './machine/ignoring-sink.js';
-import { assert } from '../../base/assert.js';
-import { emptyBytes } from '../../base/bytes.js';
-import { PayloadView } from '../../base/payload-view.js';
-import { bytesToText } from '../../base/text.js';
-import type { IncomingStream, Interaction, Link, LinkEndReason, Stream, StreamFault, StreamSink } from './api.js';
+import { ignoringSink } from './machine/ignoring-sink.ts';
+import { assert } from '../../base/assert.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { PayloadView } from '../../base/payload-view.ts';
+import { bytesToText } from '../../base/text.ts';
+import type { IncomingStream, Interaction, Link, LinkEndReason, Stream, StreamFault, StreamSink } from './api.ts';
 
 /**
  * Adapts a stream of the rsocket-js library to `Stream`, for nodes that use that library instead of the built-in

@@ -1,21 +1,21 @@
-import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../base/clock.js';
-import { finishNow, type Sliced } from '../../base/time/slices.js';
-import type { ConnectionEnd, InnerConnection } from '../../io/transport/connections.js';
-import type { IncomingStream, Link, LinkEndReason, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
-import type { ClientScheduler } from './client-scheduler.js';
-import { FrameIntake } from './frame-intake.js';
-import type { EngineEnd, RsocketEffects } from './machine/rsocket-effects.js';
-import { connectionErrorCodes } from './machine/frame.js';
-import type { SlabPool } from './machine/send-buffer.js';
-import type { Setup, SetupRefusal } from './machine/setup.js';
-import type { EngineFactory, LinkEngine } from './link-engine.js';
-import type { LinkOptions } from './link-options.js';
-import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
-import { emptyBytes } from '../../base/bytes.js';
-import type { UnauthenticatedConnection } from '../../io/transport/unauthenticated-limit.js';
-import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
-import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
-import { SocketReads } from './socket-reads.js';
+import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../base/clock.ts';
+import { finishNow, type Sliced } from '../../base/time/slices.ts';
+import type { ConnectionEnd, InnerConnection } from '../../io/transport/connections.ts';
+import type { IncomingStream, Link, LinkEndReason, LinkPeer, Stream, StreamRequest, StreamSink } from './api.ts';
+import type { ClientScheduler } from './client-scheduler.ts';
+import { FrameIntake } from './frame-intake.ts';
+import type { EngineEnd, RsocketEffects } from './machine/rsocket-effects.ts';
+import { connectionErrorCodes } from './machine/frame.ts';
+import type { SlabPool } from './machine/send-buffer.ts';
+import type { Setup, SetupRefusal } from './machine/setup.ts';
+import type { EngineFactory, LinkEngine } from './link-engine.ts';
+import type { LinkOptions } from './link-options.ts';
+import { kindBytes, linkMime, bytesMime } from './stream-kinds.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { UnauthenticatedConnection } from '../../io/transport/unauthenticated-limit.ts';
+import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.ts';
+import { findWriteTimeSlice } from '../../io/transport/write-time-slice.ts';
+import { SocketReads } from './socket-reads.ts';
 
 /**
  * Drives one RSocket engine (the protocol's state machine) on one connection: feeds it received bytes, flushes its

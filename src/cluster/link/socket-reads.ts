@@ -1,4 +1,4 @@
-import { after, type MonotonicMs } from '../../base/clock.js';
+import { after, type MonotonicMs } from '../../base/clock.ts';
 
 /** A read of this size may have left bytes behind. It is the size of a full TLS record, the smallest buffer on the way. */
 const fullReadBytesMin = 16 * 1024;

@@ -1,9 +1,9 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { after, type Clock } from '../../base/clock.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import { ByteQueue } from '../../io/transport/byte-queue.js';
-import type { Connection, ConnectionEnd, ConnectionHandlers } from '../../io/transport/connections.js';
-import { type Stream, streamErrorCodes, type StreamSink } from './api.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import { ByteQueue } from '../../io/transport/byte-queue.ts';
+import type { Connection, ConnectionEnd, ConnectionHandlers } from '../../io/transport/connections.ts';
+import { type Stream, streamErrorCodes, type StreamSink } from './api.ts';
 
 const itemBytesMax = 0x4000;
 /** Credit window of a tunnelled connection, in items. Each direction therefore buffers at most 1 MiB. */

@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { Listeners } from '../../base/listeners.js';
-import { waitUntil } from '../../base/time/waiting.js';
-import type { StreamKind } from './api.js';
+import type { Clock } from '../../base/clock.ts';
+import { Listeners } from '../../base/listeners.ts';
+import { waitUntil } from '../../base/time/waiting.ts';
+import type { StreamKind } from './api.ts';
 
 /**
  * Lets a node that is shutting down wait until its open RSocket streams, or its connections, have ended. The owner

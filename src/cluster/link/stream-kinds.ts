@@ -1,4 +1,4 @@
-import type { StreamKind } from './api.js';
+import type { StreamKind } from './api.ts';
 
 /**
  * The first byte of a request's metadata between nodes: the kind of the stream. All modules share one RSocket

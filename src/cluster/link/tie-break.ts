@@ -1,4 +1,4 @@
-import type { NodeId } from '../../base/ids.js';
+import type { NodeId } from '../../base/ids.ts';
 
 /**
  * Decides which of two connections between a pair of nodes stays. A hello is the first handshake message of the node

@@ -4,8 +4,8 @@
  * between two members. A table is a set of rows that one node writes and all nodes replicate, such as its services.
  * Gossip carries a digest of each, so that stale replicas are noticed.
  */
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
 
 /**
  * `alive`: the member responds. `suspect`: a node could not reach it; send work elsewhere, but keep its state. `left`:

@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import { KeyLimit } from '../../base/time/rate-limit.js';
-import type { ForeignReason } from './machine/swim-effects.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { KeyLimit } from '../../base/time/rate-limit.ts';
+import type { ForeignReason } from './machine/swim-effects.ts';
 
 /**
  * Logs that a gossip datagram came from a node with a different label (the name that keeps clusters apart) or cluster

@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import type { ClusterError } from '../../base/errors.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import type { ClusterError } from '../../base/errors.ts';
 
 /**
  * Lets `SwimMembership.start` wait until this node knows the other members. It also remembers the last failed lookup of

@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { MemberEvent } from './api.js';
+import type { Clock } from '../../base/clock.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { MemberEvent } from './api.ts';
 
 /**
  * Delivers member events to listeners in order, and never while the state machine runs, because a listener may call the

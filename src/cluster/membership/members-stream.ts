@@ -1,5 +1,5 @@
 import { Observable } from 'rxjs/internal/Observable';
-import type { ClusterWatch, Member, MemberEvent, Membership, PartitionState } from './api.js';
+import type { ClusterWatch, Member, MemberEvent, Membership, PartitionState } from './api.ts';
 
 /** An event of `members$`: first a snapshot of all members, then each change. */
 export type MembersEvent = { readonly kind: 'snapshot'; readonly members: readonly Member[] } | MemberEvent;

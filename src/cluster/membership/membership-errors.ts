@@ -2,9 +2,9 @@
  * The errors with which a node fails to join a cluster by gossip, or has to leave it. A seed is an address at which to
  * join.
  */
-import { ClusterError, errorText } from '../../base/errors.js';
-import type { SwimError } from './machine/swim-effects.js';
-import type { ResolvedSwimMembershipOptions } from './membership-options.js';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import type { SwimError } from './machine/swim-effects.ts';
+import type { ResolvedSwimMembershipOptions } from './membership-options.ts';
 
 /** The error for a join that got no response in time. `cause` is the error of the last failed seed lookup, if any. */
 export function joinFailed({ seeds, joinTimeoutMs }: ResolvedSwimMembershipOptions, cause: unknown): ClusterError {

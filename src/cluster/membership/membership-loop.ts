@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, toMonotonicMs } from '../../base/clock.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../../base/clock.ts';
 
 /** The state machine that a `MembershipLoop` drives. */
 export interface MembershipLoopUser {

@@ -3,13 +3,13 @@
  * which a node tries to join the cluster. The epoch is a number that is higher for each later run of a node with the
  * same name.
  */
-import { ClusterError } from '../../base/errors.js';
-import { findAddress } from '../../base/address.js';
-import { isNodeName } from '../../base/ids.js';
-import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.js';
-import { resolveSwimOptions, type SwimOptions } from './machine/swim-options.js';
-import { lanSwim, localSwim, wanSwim } from './machine/swim-profiles.js';
-import { checkSeeds, type SeedSource } from './seeds.js';
+import { ClusterError } from '../../base/errors.ts';
+import { findAddress } from '../../base/address.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.ts';
+import { resolveSwimOptions, type SwimOptions } from './machine/swim-options.ts';
+import { lanSwim, localSwim, wanSwim } from './machine/swim-profiles.ts';
+import { checkSeeds, type SeedSource } from './seeds.ts';
 
 /** Options of membership by gossip. Only `name` and `address` have no default. */
 export interface SwimMembershipOptions {

@@ -1,4 +1,4 @@
-import { addressToText } from '../../base/address.js';
+import { addressToText } from '../../base/address.ts';
 
 /** Defaults for one kind of network. Every option of the same name replaces one of them. */
 export interface Profile {

@@ -1,11 +1,11 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { MemberEvent, PartitionState } from './api.js';
-import { UserListeners } from './user-listeners.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { MemberEvent, PartitionState } from './api.ts';
+import { UserListeners } from './user-listeners.ts';
 
 /**
  * Detects network partitions, and determines whether this node has a quorum: whether it reaches more than half of the

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { jitterMs, type Random } from '../../base/random.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { SeedFinder, type SeedOptions } from './seeds.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { jitterMs, type Random } from '../../base/random.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { SeedFinder, type SeedOptions } from './seeds.ts';
 
 /** The membership, as `SeedLoop` sees it. */
 export interface SeedLoopUser {

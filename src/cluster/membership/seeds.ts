@@ -2,9 +2,9 @@
  * Parses and resolves the `seeds` option. A seed is an address of another node, to which this node sends its request to
  * join the cluster. `SeedLoop` resolves them again for each attempt.
  */
-import { type Address, addressToText, findAddress } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import type { HostResolver } from '../../io/transport/host-resolver.js';
+import { type Address, addressToText, findAddress } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { HostResolver } from '../../io/transport/host-resolver.ts';
 
 /**
  * Where seeds come from. A string lists seeds, separated by commas or white space:

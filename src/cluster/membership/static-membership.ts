@@ -1,16 +1,16 @@
-import { findAddress } from '../../base/address.js';
-import { emptyBytes } from '../../base/bytes.js';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../../base/limits.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { type Logger, silentLogger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import { drawEpoch, hasEpochAbove } from './machine/identity.js';
-import { LastEpochs } from './machine/last-epochs.js';
-import { KeyRing } from './machine/gossip-keys.js';
-import { TableDigests } from './machine/table-digests.js';
+import { findAddress } from '../../base/address.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../../base/limits.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { type Logger, silentLogger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import { drawEpoch, hasEpochAbove } from './machine/identity.ts';
+import { LastEpochs } from './machine/last-epochs.ts';
+import { KeyRing } from './machine/gossip-keys.ts';
+import { TableDigests } from './machine/table-digests.ts';
 import type {
   ClusterWatch,
   DigestSource,
@@ -20,9 +20,9 @@ import type {
   MemberEvent,
   Membership,
   MemberStatus,
-} from './api.js';
-import { MemberNotifier } from './member-notifier.js';
-import { PartitionWatch } from './partition-watch.js';
+} from './api.ts';
+import { MemberNotifier } from './member-notifier.ts';
+import { PartitionWatch } from './partition-watch.ts';
 
 /** One node of the list. */
 export interface StaticNode {

@@ -1,34 +1,34 @@
-import { ClusterError, errorText } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { type Logger, silentLogger } from '../../base/logger.js';
-import { waitFor } from '../../base/time/waiting.js';
-import type { DatagramSeal } from './machine/datagram-seal.js';
-import type { KeyRing } from './machine/gossip-keys.js';
-import type { SwimEffects } from './machine/swim-effects.js';
-import { defaultLabel } from './machine/swim-options.js';
-import type { SwimMachine } from './machine/swim.js';
-import type { Links } from '../link/api.js';
-import { noMetrics } from '../../io/metrics/no-metrics.js';
-import type { ClusterWatch, DigestSource, Gossip, LinkEvidence, Member, MemberEvent, Membership } from './api.js';
-import { ForeignDatagramLog } from './foreign-datagram-log.js';
-import { Join } from './join.js';
-import { MemberNotifier } from './member-notifier.js';
-import { joinFailed } from './membership-errors.js';
-import { MembershipLoop, type MembershipLoopUser } from './membership-loop.js';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { type Logger, silentLogger } from '../../base/logger.ts';
+import { waitFor } from '../../base/time/waiting.ts';
+import type { DatagramSeal } from './machine/datagram-seal.ts';
+import type { KeyRing } from './machine/gossip-keys.ts';
+import type { SwimEffects } from './machine/swim-effects.ts';
+import { defaultLabel } from './machine/swim-options.ts';
+import type { SwimMachine } from './machine/swim.ts';
+import type { Links } from '../link/api.ts';
+import { noMetrics } from '../../io/metrics/no-metrics.ts';
+import type { ClusterWatch, DigestSource, Gossip, LinkEvidence, Member, MemberEvent, Membership } from './api.ts';
+import { ForeignDatagramLog } from './foreign-datagram-log.ts';
+import { Join } from './join.ts';
+import { MemberNotifier } from './member-notifier.ts';
+import { joinFailed } from './membership-errors.ts';
+import { MembershipLoop, type MembershipLoopUser } from './membership-loop.ts';
 import {
   type ResolvedSwimMembershipOptions,
   resolveSwimMembershipOptions,
   type SwimMembershipOptions,
-} from './membership-options.js';
-import { PartitionWatch } from './partition-watch.js';
-import { SeedLoop, type SeedLoopUser } from './seed-loop.js';
-import { hasNoSeeds } from './seeds.js';
-import { SwimMetrics } from './swim-metrics.js';
-import { SwimPhases } from './swim-phases.js';
-import { createDatagramSeal, createSwimMachine, type SwimMembershipDeps } from './swim-setup.js';
-import { SwimStreams } from './swim-streams.js';
-import { UserGossip } from './user-gossip.js';
+} from './membership-options.ts';
+import { PartitionWatch } from './partition-watch.ts';
+import { SeedLoop, type SeedLoopUser } from './seed-loop.ts';
+import { hasNoSeeds } from './seeds.ts';
+import { SwimMetrics } from './swim-metrics.ts';
+import { SwimPhases } from './swim-phases.ts';
+import { createDatagramSeal, createSwimMachine, type SwimMembershipDeps } from './swim-setup.ts';
+import { SwimStreams } from './swim-streams.ts';
+import { UserGossip } from './user-gossip.ts';
 
 /**
  * Implements `Membership` by gossip. It is the driver of the pure `SwimMachine`: it feeds the machine datagrams, timer

@@ -1,7 +1,7 @@
-import type { Counter, Gauge, Metrics } from '../../io/metrics/api.js';
-import type { SwimCount, SwimCounts } from './machine/counts.js';
-import type { SwimMachine } from './machine/swim.js';
-import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+import type { Counter, Gauge, Metrics } from '../../io/metrics/api.ts';
+import type { SwimCount, SwimCounts } from './machine/counts.ts';
+import type { SwimMachine } from './machine/swim.ts';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of gossip. */
 const swimMetrics = {

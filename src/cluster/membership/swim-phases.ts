@@ -1,9 +1,9 @@
-import type { Clock } from '../../base/clock.js';
-import type { ClusterError } from '../../base/errors.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { SwimError, SwimPhase } from './machine/swim-effects.js';
-import { toClusterError } from './membership-errors.js';
+import type { Clock } from '../../base/clock.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { SwimError, SwimPhase } from './machine/swim-effects.ts';
+import { toClusterError } from './membership-errors.ts';
 
 /**
  * Reports the phase changes of the gossip state machine to listeners. The phase is this node's own progress, such as

@@ -2,21 +2,21 @@
  * The dependencies of `SwimMembership`, the membership by gossip, and the functions that build its state machine and
  * its encryption from the options.
  */
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import { DatagramSeal } from './machine/datagram-seal.js';
-import type { MemberCatalogue } from './machine/catalogue.js';
-import { drawEpoch } from './machine/identity.js';
-import type { SwimSetup } from './machine/swim-engine.js';
-import { KeyRing } from './machine/gossip-keys.js';
-import { SwimMachine } from './machine/swim.js';
-import type { DatagramSocket } from '../../io/transport/datagrams.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { Cipher, Secrets } from '../../base/secrets.js';
-import type { ResolvedSwimMembershipOptions } from './membership-options.js';
-import type { HostResolver } from '../../io/transport/host-resolver.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import { DatagramSeal } from './machine/datagram-seal.ts';
+import type { MemberCatalogue } from './machine/catalogue.ts';
+import { drawEpoch } from './machine/identity.ts';
+import type { SwimSetup } from './machine/swim-engine.ts';
+import { KeyRing } from './machine/gossip-keys.ts';
+import { SwimMachine } from './machine/swim.ts';
+import type { DatagramSocket } from '../../io/transport/datagrams.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { Cipher, Secrets } from '../../base/secrets.ts';
+import type { ResolvedSwimMembershipOptions } from './membership-options.ts';
+import type { HostResolver } from '../../io/transport/host-resolver.ts';
 
 export interface SwimMembershipDeps {
   readonly clock: Clock;

@@ -1,7 +1,7 @@
-import { ignoringSink } from '../link/machine/ignoring-sink.js';
-import { emptyBytes } from '../../base/bytes.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../link/api.js';
+import { ignoringSink } from '../link/machine/ignoring-sink.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../link/api.ts';
 
 /**
  * Carries gossip datagrams over links (TCP connections between nodes) where UDP does not get through, so that a member

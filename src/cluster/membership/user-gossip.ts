@@ -1,11 +1,11 @@
-import type { Clock } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import { isBytes } from '../../base/data.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { checkFunction, optionError } from '../../base/option-checks.js';
-import type { Gossip, GossipMessage } from './api.js';
-import { UserListeners } from './user-listeners.js';
+import type { Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { isBytes } from '../../base/data.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { checkFunction, optionError } from '../../base/option-checks.ts';
+import type { Gossip, GossipMessage } from './api.ts';
+import { UserListeners } from './user-listeners.ts';
 
 /** Sends the messages of `UserGossip`. */
 export type GossipSender = Pick<Gossip, 'spread' | 'send'>;

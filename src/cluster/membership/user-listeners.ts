@@ -1,6 +1,6 @@
-import { thrownToFields } from '../../base/handler-bugs.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
+import { thrownToFields } from '../../base/handler-bugs.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
 
 /**
  * Listeners that the application has registered. If one throws or rejects, the error is logged and the others are still

@@ -1,8 +1,8 @@
-import type { CancelToken } from '../../base/cancel.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { HeldItems } from '../access/held-items.js';
-import type { retriedByCaller } from './machine/retry-policy.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { HeldItems } from '../access/held-items.ts';
+import type { retriedByCaller } from './machine/retry-policy.ts';
 
 /** How one method of a contract works: one response, many items, items in both directions, or no response. */
 export type MethodKind = 'call' | 'stream' | 'channel' | 'one-way';

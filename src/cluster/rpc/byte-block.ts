@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../base/bytes.js';
+import { emptyBytes } from '../../base/bytes.ts';
 
 /**
  * Longest value that is copied into a shared block. Longer values get their own allocation, so that a block holds

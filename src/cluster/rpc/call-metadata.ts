@@ -13,8 +13,8 @@
  * response. Before that the receiver might not know the number, because a long request may arrive after a short one
  * that was sent later. Trace context and baggage are headers.
  */
-import type { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { headersBytesMax, headersMax, serviceNameBytesMax, wireVersionMin } from '../../base/limits.js';
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { headersBytesMax, headersMax, serviceNameBytesMax, wireVersionMin } from '../../base/limits.ts';
 
 /** The destination of a call inside a node. */
 export interface Route {

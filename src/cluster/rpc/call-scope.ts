@@ -1,12 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Context, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
-import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
-import { isSystemService } from '../access/system-names.js';
-import { captureContextRunner, type EnterContext } from './emit-in.js';
-import type { OpenContext } from './open-context.js';
-import type { CallContext } from './service-types.js';
-import { findCallerTrace, loadTraceApi, type TraceApi } from './trace-api.js';
-import type { TurnClock } from '../../base/time/turn-clock.js';
+import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.ts';
+import { isSystemService } from '../access/system-names.ts';
+import { captureContextRunner, type EnterContext } from './emit-in.ts';
+import type { OpenContext } from './open-context.ts';
+import type { CallContext } from './service-types.ts';
+import { findCallerTrace, loadTraceApi, type TraceApi } from './trace-api.ts';
+import type { TurnClock } from '../../base/time/turn-clock.ts';
 
 /** A served call, with the state that `CallScope` needs. */
 export interface ScopedCall extends CallContext {

@@ -1,5 +1,5 @@
-import type { CallContext } from './service-types.js';
-import { CancelSource, type CancelToken } from '../../base/cancel.js';
+import type { CallContext } from './service-types.ts';
+import { CancelSource, type CancelToken } from '../../base/cancel.ts';
 
 /** Converts the signal of a served call to a `CancelToken`, for the calls and requests that its handler makes. */
 export function cancelOf({ signal }: Pick<CallContext, 'signal'>): CancelToken {

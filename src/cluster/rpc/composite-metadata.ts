@@ -7,10 +7,10 @@
  * high bit set, its other seven bits are a well-known id. Otherwise it is the length minus one of an ASCII name that
  * follows.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { headersBytesMax } from '../../base/limits.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { Route } from './call-metadata.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { headersBytesMax } from '../../base/limits.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { Route } from './call-metadata.ts';
 
 /** The metadata of a request of an RSocket client. */
 export interface RsocketRequest {

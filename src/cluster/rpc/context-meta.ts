@@ -3,11 +3,11 @@
  * in one header with the calls and events that code sends in that context, and are restored for the handlers. Only
  * programs on nodes may set them, never external clients.
  */
-import { ClusterError } from '../../base/errors.js';
-import { checkObject, findStringMapError, withoutUndefined } from '../../base/option-checks.js';
-import { utf8Length } from '../../base/text.js';
-import { isFromOtherCluster } from '../access/system-names.js';
-import type { ContextOptions } from './context-types.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkObject, findStringMapError, withoutUndefined } from '../../base/option-checks.ts';
+import { utf8Length } from '../../base/text.ts';
+import { isFromOtherCluster } from '../access/system-names.ts';
+import type { ContextOptions } from './context-types.ts';
 
 export type StringMap = Readonly<Record<string, string>>;
 

@@ -4,11 +4,11 @@
  * instance is one registration of a service on one node; `findMismatch` checks whether a caller's contract fits it.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { readField } from '../../base/errors.js';
-import { addHash, hashText } from '../../base/hash.js';
-import { serviceNameBytesMax } from '../../base/limits.js';
-import { checkFlag, checkObject, checkOptionNames, optionError } from '../../base/option-checks.js';
-import type { MethodDescription, MethodKind, ServiceDescription } from './api.js';
+import { readField } from '../../base/errors.ts';
+import { addHash, hashText } from '../../base/hash.ts';
+import { serviceNameBytesMax } from '../../base/limits.ts';
+import { checkFlag, checkObject, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import type { MethodDescription, MethodKind, ServiceDescription } from './api.ts';
 
 /** A kind of error, without its types. */
 export interface ErrorDescription {

@@ -1,5 +1,5 @@
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import { ClusterError } from '../../base/errors.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import { ClusterError } from '../../base/errors.ts';
 
 /** The queue's channel back to the sender of its items. */
 export interface CreditReturn {

@@ -1,8 +1,8 @@
-import { detailsMax } from '../../base/error-body.js';
-import { ClusterError, type ErrorCode, readField } from '../../base/errors.js';
-import { checkOptionNames, optionError } from '../../base/option-checks.js';
-import { decodeWith, type TypedSchema } from '../bus/schema.js';
-import { checkRpcName, type ErrorDescription } from './contract.js';
+import { detailsMax } from '../../base/error-body.ts';
+import { ClusterError, type ErrorCode, readField } from '../../base/errors.ts';
+import { checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { decodeWith, type TypedSchema } from '../bus/schema.ts';
+import { checkRpcName, type ErrorDescription } from './contract.ts';
 
 const errorCodeByStatus = { 400: 'invalid-value', 403: 'unauthorized', 404: 'not-found', 409: 'conflict' } as const;
 

@@ -6,7 +6,7 @@
 import type { Subscriber } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { createOperatorSubscriber } from 'rxjs/internal/operators/OperatorSubscriber';
-import { captureContext } from '../../io/nodejs/async-context.js';
+import { captureContext } from '../../io/nodejs/async-context.ts';
 
 /** Runs work in one asynchronous context. */
 export type EnterContext = <Result>(work: () => Result) => Result;

@@ -1,5 +1,5 @@
-import { emptyBytes } from '../../base/bytes.js';
-import type { Codec } from '../../io/codec/api.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { Codec } from '../../io/codec/api.ts';
 
 /** Adapts a codec for peers that are not nodes: `undefined` is sent as zero bytes. */
 export function toForeignCodec(codec: Codec): Codec {

@@ -1,9 +1,9 @@
 import type { Observer, OperatorFunction, Subscriber, TeardownLogic } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { readField } from '../../base/errors.js';
-import { captureContextRunner, emitIn, type EnterContext, setsOwnContext } from './emit-in.js';
-import { mayAccumulate } from './may-accumulate.js';
+import { readField } from '../../base/errors.ts';
+import { captureContextRunner, emitIn, type EnterContext, setsOwnContext } from './emit-in.ts';
+import { mayAccumulate } from './may-accumulate.ts';
 
 /** The context operations that a guarded pipeline needs, for one `observe` call. */
 export interface PipelineContexts {

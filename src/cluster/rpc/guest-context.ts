@@ -1,10 +1,10 @@
-import { toRowKey, writeInstance } from './instance-row.js';
-import type { ServiceContract } from './contract.js';
-import type { NodeId } from '../../base/ids.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { LinkPeer } from '../link/api.js';
-import type { Member, Membership } from '../membership/api.js';
-import type { SharedTable, TableChange, Tables } from '../table/api.js';
+import { toRowKey, writeInstance } from './instance-row.ts';
+import type { ServiceContract } from './contract.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { LinkPeer } from '../link/api.ts';
+import type { Member, Membership } from '../membership/api.ts';
+import type { SharedTable, TableChange, Tables } from '../table/api.ts';
 
 /**
  * Stub membership and tables for a guest: a program that has one connection to a server (its host) and is not a member

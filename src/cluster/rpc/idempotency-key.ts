@@ -3,8 +3,8 @@
  * stored response instead of running the handler again. The store is supplied from outside, as a `ResponseStore`.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { ClusterError } from '../../base/errors.js';
-import type { CallContext, RegisterOptions } from './service-types.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { CallContext, RegisterOptions } from './service-types.ts';
 
 /** The header that carries the option `idempotencyKey`. Every entry point strips it from the headers of clients. */
 export const idempotencyHeader = 'scalebus-idempotency-key';

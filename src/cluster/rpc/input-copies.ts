@@ -1,5 +1,5 @@
-import { lentBytesMax } from '../../io/codec/api.js';
-import { ByteBlock, sharedBytesMax } from './byte-block.js';
+import { lentBytesMax } from '../../io/codec/api.ts';
+import { ByteBlock, sharedBytesMax } from './byte-block.ts';
 
 /** Maximum memory of the unused buffers. Above it, the whole pool is left to the garbage collector. */
 const freeBytesMax = 2_097_152;

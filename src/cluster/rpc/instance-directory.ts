@@ -1,9 +1,9 @@
-import { nodeKey, type NodeId } from '../../base/ids.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { InstanceEvent, ServiceInstance } from './api.js';
-import type { SharedTable, TableChange } from '../table/api.js';
-import { toRowKey, readInstance, toInstance, writeInstance } from './instance-row.js';
-import type { Registration } from './serving/registration.js';
+import { nodeKey, type NodeId } from '../../base/ids.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { InstanceEvent, ServiceInstance } from './api.ts';
+import type { SharedTable, TableChange } from '../table/api.ts';
+import { toRowKey, readInstance, toInstance, writeInstance } from './instance-row.ts';
+import type { Registration } from './serving/registration.ts';
 
 /**
  * A node's index of all service instances in the cluster, including its own, from which callers choose where a call

@@ -1,8 +1,8 @@
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { NodeId } from '../../base/ids.js';
-import type { MethodDescription, MethodKind, ServiceDescription, ServiceInstance } from './api.js';
-import { isRpcName } from './contract.js';
-import type { Registration } from './serving/registration.js';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { MethodDescription, MethodKind, ServiceDescription, ServiceInstance } from './api.ts';
+import { isRpcName } from './contract.ts';
+import type { Registration } from './serving/registration.ts';
 
 /**
  * Format of the rows of the replicated table `services`, in which each node announces its instances (its registrations

@@ -1,14 +1,14 @@
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { shareOfHeap } from '../../base/heap-table.js';
-import { type Codec, type LaneCodec, type LaneDecoder, type LaneEncoder, lentBytesMax } from '../../io/codec/api.js';
-import { isSelfContained } from '../../io/codec/msgpack-forms.js';
-import { packAroundPart } from '../../io/codec/packed-parts.js';
-import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.js';
-import { sharedBytesMax } from './byte-block.js';
-import { flagDefinitions } from './call-metadata.js';
-import { InputCopies } from './input-copies.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { shareOfHeap } from '../../base/heap-table.ts';
+import { type Codec, type LaneCodec, type LaneDecoder, type LaneEncoder, lentBytesMax } from '../../io/codec/api.ts';
+import { isSelfContained } from '../../io/codec/msgpack-forms.ts';
+import { packAroundPart } from '../../io/codec/packed-parts.ts';
+import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.ts';
+import { sharedBytesMax } from './byte-block.ts';
+import { flagDefinitions } from './call-metadata.ts';
+import { InputCopies } from './input-copies.ts';
 
 /**
  * Provides the codec for the inputs and results of calls on each link (the connection to one peer).

@@ -7,7 +7,7 @@ import { scan } from 'rxjs/internal/operators/scan';
 import { switchMap } from 'rxjs/internal/operators/switchMap';
 import { switchScan } from 'rxjs/internal/operators/switchScan';
 import { SafeSubscriber, Subscriber } from 'rxjs/internal/Subscriber';
-import { readCallSites } from '../../io/nodejs/read-call-sites.js';
+import { readCallSites } from '../../io/nodejs/read-call-sites.ts';
 
 /**
  * Number of stack frames to read: enough to reach the operator through the constructors of its subscriber, but not the

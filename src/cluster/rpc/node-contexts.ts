@@ -1,14 +1,14 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.js';
-import type { Logger } from '../../base/logger.js';
-import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../base/option-checks.js';
-import { utf8Length } from '../../base/text.js';
-import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
-import { isSystemService } from '../access/system-names.js';
-import type { CallScope, ScopedCall } from './call-scope.js';
-import { isAbortSignal } from './calling/call-options.js';
-import { areWellFormed, mergeMeta, emptyStringMap, readMeta, type StringMap, withMeta } from './context-meta.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { utf8Length } from '../../base/text.ts';
+import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.ts';
+import { isSystemService } from '../access/system-names.ts';
+import type { CallScope, ScopedCall } from './call-scope.ts';
+import { isAbortSignal } from './calling/call-options.ts';
+import { areWellFormed, mergeMeta, emptyStringMap, readMeta, type StringMap, withMeta } from './context-meta.ts';
 import type {
   ContextOptions,
   Contexts,
@@ -16,10 +16,10 @@ import type {
   KeepResult,
   Middleware,
   RequestContext,
-} from './context-types.js';
-import { ObservedContexts } from './observed-contexts.js';
-import { OpenContext, type WorkLimit } from './open-context.js';
-import type { ClientInterceptor, ServerInterceptor } from './service-types.js';
+} from './context-types.ts';
+import { ObservedContexts } from './observed-contexts.ts';
+import { OpenContext, type WorkLimit } from './open-context.ts';
+import type { ClientInterceptor, ServerInterceptor } from './service-types.ts';
 
 /** One run of a handler of the program. */
 export interface HandlerRun

@@ -1,46 +1,46 @@
 import { Observable } from 'rxjs/internal/Observable';
-import type { Clock } from '../../base/clock.js';
-import { logHandlerBug, thrownToFields } from '../../base/handler-bugs.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { LiveList } from '../../base/collections/live-list.js';
-import type { Logger } from '../../base/logger.js';
-import { checkFunction } from '../../base/option-checks.js';
-import type { Random } from '../../base/random.js';
-import { TimerWheel } from '../../base/time/timer-wheel.js';
-import type { Codec } from '../../io/codec/api.js';
-import type { Startable } from '../../base/lifecycle.js';
-import { waitFor } from '../../base/time/waiting.js';
-import { isSystemService } from '../access/system-names.js';
-import type { Links } from '../link/api.js';
-import type { Membership } from '../membership/api.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { InstanceEvent, ServiceInstance } from './api.js';
-import type { SharedTable, Tables } from '../table/api.js';
-import { CallScope, isBackgroundService } from './call-scope.js';
-import type { ActiveCall } from './calling/call-queue.js';
-import { checkClientOptions, checkContract, checkService, checkWaitOptions } from './calling/call-options.js';
-import type { CallingContext, CallRoutes } from './calling/calling-context.js';
-import { findForwarder } from './calling/forward-call.js';
-import { LinkRoutes } from './calling/link-routes.js';
-import { RpcClients } from './calling/rpc-clients.js';
-import { callAll, invoke, invokeStream } from './calling/untyped-calls.js';
-import type { VersionFallback } from './calling/version-fallbacks.js';
-import { waitForInstances } from './calling/wait-for-instances.js';
+import type { Clock } from '../../base/clock.ts';
+import { logHandlerBug, thrownToFields } from '../../base/handler-bugs.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { LiveList } from '../../base/collections/live-list.ts';
+import type { Logger } from '../../base/logger.ts';
+import { checkFunction } from '../../base/option-checks.ts';
+import type { Random } from '../../base/random.ts';
+import { TimerWheel } from '../../base/time/timer-wheel.ts';
+import type { Codec } from '../../io/codec/api.ts';
+import type { Startable } from '../../base/lifecycle.ts';
+import { waitFor } from '../../base/time/waiting.ts';
+import { isSystemService } from '../access/system-names.ts';
+import type { Links } from '../link/api.ts';
+import type { Membership } from '../membership/api.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { InstanceEvent, ServiceInstance } from './api.ts';
+import type { SharedTable, Tables } from '../table/api.ts';
+import { CallScope, isBackgroundService } from './call-scope.ts';
+import type { ActiveCall } from './calling/call-queue.ts';
+import { checkClientOptions, checkContract, checkService, checkWaitOptions } from './calling/call-options.ts';
+import type { CallingContext, CallRoutes } from './calling/calling-context.ts';
+import { findForwarder } from './calling/forward-call.ts';
+import { LinkRoutes } from './calling/link-routes.ts';
+import { RpcClients } from './calling/rpc-clients.ts';
+import { callAll, invoke, invokeStream } from './calling/untyped-calls.ts';
+import type { VersionFallback } from './calling/version-fallbacks.ts';
+import { waitForInstances } from './calling/wait-for-instances.ts';
 import {
   type ContractMethods,
   findMismatch,
   type MethodInput,
   type MethodOutput,
   type ServiceContract,
-} from './contract.js';
-import type { Middleware } from './context-types.js';
-import { NodeContexts } from './node-contexts.js';
-import type { ResponseStore } from './idempotency-key.js';
-import { InstanceDirectory } from './instance-directory.js';
-import { toRowKey } from './instance-row.js';
-import { LinkCodecs } from './link-values.js';
-import { satisfiesVersion } from './machine/versions.js';
+} from './contract.ts';
+import type { Middleware } from './context-types.ts';
+import { NodeContexts } from './node-contexts.ts';
+import type { ResponseStore } from './idempotency-key.ts';
+import { InstanceDirectory } from './instance-directory.ts';
+import { toRowKey } from './instance-row.ts';
+import { LinkCodecs } from './link-values.ts';
+import { satisfiesVersion } from './machine/versions.ts';
 import type {
   ClientOptions,
   IncompatibleInstance,
@@ -48,10 +48,10 @@ import type {
   RpcManager,
   ServiceRegistration,
   WaitOptions,
-} from './rpc-manager.js';
-import { RpcMetrics } from './rpc-metrics.js';
-import { type ResolvedRpcOptions, resolveRpcOptions, type RpcOptions } from './rpc-options.js';
-import { ServerErrorLog } from './server-errors.js';
+} from './rpc-manager.ts';
+import { RpcMetrics } from './rpc-metrics.ts';
+import { type ResolvedRpcOptions, resolveRpcOptions, type RpcOptions } from './rpc-options.ts';
+import { ServerErrorLog } from './server-errors.ts';
 import type {
   CallAllResult,
   CallContext,
@@ -59,14 +59,14 @@ import type {
   RegisterOptions,
   ServiceClient,
   ServiceHandlers,
-} from './service-types.js';
-import type { CallDrain } from './serving/call-drain.js';
-import { createRegistration, type Registration } from './serving/registration.js';
-import type { LinkAccounts } from './serving/link-accounts.js';
-import { RpcServer, type RpcServerDeps } from './serving/rpc-server.js';
-import type { ServedCall, ServingContext } from './serving/served-call.js';
-import { TurnClock } from '../../base/time/turn-clock.js';
-import { inSubscriberContext } from './emit-in.js';
+} from './service-types.ts';
+import type { CallDrain } from './serving/call-drain.ts';
+import { createRegistration, type Registration } from './serving/registration.ts';
+import type { LinkAccounts } from './serving/link-accounts.ts';
+import { RpcServer, type RpcServerDeps } from './serving/rpc-server.ts';
+import type { ServedCall, ServingContext } from './serving/served-call.ts';
+import { TurnClock } from '../../base/time/turn-clock.ts';
+import { inSubscriberContext } from './emit-in.ts';
 
 export interface NodeRpcDeps {
   readonly links: Links;

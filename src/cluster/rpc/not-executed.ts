@@ -1,4 +1,4 @@
-import { ClusterError, markAsNotRun } from '../../base/errors.js';
+import { ClusterError, markAsNotRun } from '../../base/errors.ts';
 
 /**
  * Marks the errors of `notExecuted`. The symbol is global, because a program may have loaded this package twice. It is

@@ -3,14 +3,14 @@ import { Observable } from 'rxjs/internal/Observable';
 import { innerFrom } from 'rxjs/internal/observable/innerFrom';
 import { isAsyncIterable } from 'rxjs/internal/util/isAsyncIterable';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { captureContext, runOutside } from '../../io/nodejs/async-context.js';
-import type { CallScope } from './call-scope.js';
-import { emptyStringMap, type StringMap } from './context-meta.js';
-import { captureContextRunner, emitIn, type EnterContext } from './emit-in.js';
-import { guardPipeline, guardUpstream, type PipelineContexts } from './guard-pipeline.js';
-import { OpenContext } from './open-context.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { captureContext, runOutside } from '../../io/nodejs/async-context.ts';
+import type { CallScope } from './call-scope.ts';
+import { emptyStringMap, type StringMap } from './context-meta.ts';
+import { captureContextRunner, emitIn, type EnterContext } from './emit-in.ts';
+import { guardPipeline, guardUpstream, type PipelineContexts } from './guard-pipeline.ts';
+import { OpenContext } from './open-context.ts';
 
 /** The request context of one emitted event, and the function that enters it. */
 interface ObservedEvent {

@@ -1,5 +1,5 @@
-import type { StringMap } from './context-meta.js';
-import type { RequestContext } from './context-types.js';
+import type { StringMap } from './context-meta.ts';
+import type { RequestContext } from './context-types.ts';
 
 /** The deadline and the cancellation of some work. */
 export interface WorkLimit {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import type { Link, Stream } from '../link/api.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Link, Stream } from '../link/api.ts';
 
 /**
  * Returns the error for a request that is too large for its link. Without this check the peer would reject it only

@@ -1,7 +1,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { errorText, withoutCode } from '../../base/errors.js';
-import { toEncodable } from '../../io/codec/data-codec.js';
-import type { PlainData } from '../../io/codec/plain-data-type.js';
+import { errorText, withoutCode } from '../../base/errors.ts';
+import { toEncodable } from '../../io/codec/data-codec.ts';
+import type { PlainData } from '../../io/codec/plain-data-type.ts';
 
 /**
  * The Standard Schema that `plainData` returns. It has a name in this package, so that a program's declaration files

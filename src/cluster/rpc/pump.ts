@@ -11,13 +11,13 @@
  * most once, by `complete` or `fail`, and sends nothing after that or after `stop`.
  */
 import type { Observable, Subscription } from 'rxjs';
-import type { CreditRequest, CreditSource } from './credit-source.js';
+import type { CreditRequest, CreditSource } from './credit-source.ts';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import { ClusterError } from '../../base/errors.js';
-import { describeGiven, optionError } from '../../base/option-checks.js';
-import { listenForErrors, releaseSource, ignoreRejection } from '../../base/release-source.js';
-import { type LossyPolicy, type LossySource, withOverflow } from './sources.js';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { describeGiven, optionError } from '../../base/option-checks.ts';
+import { listenForErrors, releaseSource, ignoreRejection } from '../../base/release-source.ts';
+import { type LossyPolicy, type LossySource, withOverflow } from './sources.ts';
 
 /** Where a pump sends items. None of its methods calls the pump. */
 export interface PumpTarget {

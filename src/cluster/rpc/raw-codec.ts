@@ -1,12 +1,12 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { isBytes } from '../../base/data.js';
-import { ClusterError } from '../../base/errors.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import type { Codec } from '../../io/codec/api.js';
-import { gcTrigger } from '../../io/codec/gc-trigger.js';
-import { ByteBlock, sharedBytesMax } from './byte-block.js';
-import { InputCopies } from './input-copies.js';
-import { LinkCodec } from './link-values.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { isBytes } from '../../base/data.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import type { Codec } from '../../io/codec/api.ts';
+import { gcTrigger } from '../../io/codec/gc-trigger.ts';
+import { ByteBlock, sharedBytesMax } from './byte-block.ts';
+import { InputCopies } from './input-copies.ts';
+import { LinkCodec } from './link-values.ts';
 
 /**
  * Creates the codec of `raw` methods, which passes bytes through. It copies in both directions. Outgoing bytes are

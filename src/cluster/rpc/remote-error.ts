@@ -2,9 +2,9 @@
  * Converts between `ClusterError` and the RSocket errors of a call. The RSocket error code preserves whether a handler
  * may have run, which determines whether the caller can retry safely.
  */
-import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../base/error-body.js';
-import { ClusterError, type ErrorCode } from '../../base/errors.js';
-import { streamErrorCodes, type StreamFault } from '../link/api.js';
+import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../base/error-body.ts';
+import { ClusterError, type ErrorCode } from '../../base/errors.ts';
+import { streamErrorCodes, type StreamFault } from '../link/api.ts';
 
 /** An error in the form of an RSocket ERROR frame. The code says whether a handler was entered. */
 export interface ErrorMessage {

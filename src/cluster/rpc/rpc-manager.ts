@@ -1,9 +1,9 @@
 import type { Observable } from 'rxjs';
-import type { Unlisten } from '../../base/listeners.js';
-import type { ResponseStore } from './idempotency-key.js';
-import type { RpcOptions } from './rpc-options.js';
-import type { InstanceEvent, InvokeOptions, RpcApi, ServiceInstance } from './api.js';
-import type { ContractMethods, MethodInput, MethodOutput, ServiceContract } from './contract.js';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { ResponseStore } from './idempotency-key.ts';
+import type { RpcOptions } from './rpc-options.ts';
+import type { InstanceEvent, InvokeOptions, RpcApi, ServiceInstance } from './api.ts';
+import type { ContractMethods, MethodInput, MethodOutput, ServiceContract } from './contract.ts';
 import type {
   CallAllResult,
   CallContext,
@@ -12,7 +12,7 @@ import type {
   Select,
   ServiceClient,
   ServiceHandlers,
-} from './service-types.js';
+} from './service-types.ts';
 
 /** Typed calls across the cluster. */
 export interface RpcManager extends RpcApi {

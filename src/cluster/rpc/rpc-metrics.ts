@@ -1,7 +1,7 @@
-import type { Counter, Metrics } from '../../io/metrics/api.js';
-import { declareCounter, declareHistogram } from '../../io/metrics/declared-metric.js';
-import type { Latency } from '../../io/metrics/latency.js';
-import { isSystemService } from '../access/system-names.js';
+import type { Counter, Metrics } from '../../io/metrics/api.ts';
+import { declareCounter, declareHistogram } from '../../io/metrics/declared-metric.ts';
+import type { Latency } from '../../io/metrics/latency.ts';
+import { isSystemService } from '../access/system-names.ts';
 
 /** Latency buckets in seconds, from a local call to beyond the default deadline. */
 const callBuckets = [0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 30];

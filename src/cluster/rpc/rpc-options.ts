@@ -1,11 +1,11 @@
-import type { Given, Resolved } from '../../config/field.js';
-import { boolean, callback, choice, converted, duration, either, fields, list, number } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { breakerDefaults } from './machine/breaker.js';
-import { retryDefaults, type RetryOptions } from './machine/retry-policy.js';
-import { strategies } from './machine/balance.js';
-import type { ClientInterceptor, Select, ServerInterceptor } from './service-types.js';
+import type { Given, Resolved } from '../../config/field.ts';
+import { boolean, callback, choice, converted, duration, either, fields, list, number } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { breakerDefaults } from './machine/breaker.ts';
+import { retryDefaults, type RetryOptions } from './machine/retry-policy.ts';
+import { strategies } from './machine/balance.ts';
+import type { ClientInterceptor, Select, ServerInterceptor } from './service-types.ts';
 
 // `Infinity` would remove a limit, and an infinite time cannot be sent to a peer.
 const fromZero = { min: 0, max: Number.MAX_SAFE_INTEGER };

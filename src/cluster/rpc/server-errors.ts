@@ -4,15 +4,15 @@
  * would otherwise blame the request. The places where these errors arise record them here, and the serving node looks
  * them up when a call fails.
  */
-import type { Clock } from '../../base/clock.js';
-import { addMarks, type ErrorMarks, isServerError, marksOf } from '../../base/error-marks.js';
-import { ClusterError, type ErrorCode, isError, readField } from '../../base/errors.js';
-import { isTransient } from '../../base/failures.js';
-import type { Logger } from '../../base/logger.js';
-import { KeyLimit } from '../../base/time/rate-limit.js';
-import { isSystemService } from '../access/system-names.js';
-import { invalidEventKey } from '../bus/event-conversion.js';
-import type { ServedMethod } from './serving/registration.js';
+import type { Clock } from '../../base/clock.ts';
+import { addMarks, type ErrorMarks, isServerError, marksOf } from '../../base/error-marks.ts';
+import { ClusterError, type ErrorCode, isError, readField } from '../../base/errors.ts';
+import { isTransient } from '../../base/failures.ts';
+import type { Logger } from '../../base/logger.ts';
+import { KeyLimit } from '../../base/time/rate-limit.ts';
+import { isSystemService } from '../access/system-names.ts';
+import { invalidEventKey } from '../bus/event-conversion.ts';
+import type { ServedMethod } from './serving/registration.ts';
 
 type Cause = 'wrong-output' | 'failed-call' | 'invalid-event';
 

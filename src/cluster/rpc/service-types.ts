@@ -1,11 +1,11 @@
 import type { Observable } from 'rxjs';
-import type { ClusterError } from '../../base/errors.js';
-import type { MethodKind } from './api.js';
-import type { Strategy, Candidate } from './machine/balance.js';
-import type { CreditSource } from './credit-source.js';
-import type { retriedByCaller } from './machine/retry-policy.js';
-import type { LossySource } from './sources.js';
-import type { ContractMethods, HandlerOutput, MethodDefinition, MethodInput } from './contract.js';
+import type { ClusterError } from '../../base/errors.ts';
+import type { MethodKind } from './api.ts';
+import type { Strategy, Candidate } from './machine/balance.ts';
+import type { CreditSource } from './credit-source.ts';
+import type { retriedByCaller } from './machine/retry-policy.ts';
+import type { LossySource } from './sources.ts';
+import type { ContractMethods, HandlerOutput, MethodDefinition, MethodInput } from './contract.ts';
 
 /** Information about a call, which its handler gets beside the input. */
 export interface CallContext {

@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { checkFunction, checkNumber, checkWord, optionError } from '../../base/option-checks.js';
-import type { CreditRequest, CreditSource } from './credit-source.js';
-import type { OverflowPolicy } from '../bus/api.js';
+import { checkFunction, checkNumber, checkWord, optionError } from '../../base/option-checks.ts';
+import type { CreditRequest, CreditSource } from './credit-source.ts';
+import type { OverflowPolicy } from '../bus/api.ts';
 
 /** An Observable with a policy for a reader that is too slow. `withOverflow` makes it. */
 export interface LossySource<T> {

@@ -1,9 +1,9 @@
 import type { Span, SpanKind, SpanOptions, Tracer } from '@opentelemetry/api';
-import { ClusterError, errorText, readField } from '../../base/errors.js';
-import { isThenable } from '../../base/thenable.js';
-import type { ClientInterceptor, ServerInterceptor } from './service-types.js';
-import { loadTraceApi, type TraceApi, tracedReadsKey } from './trace-api.js';
-import { isRpcStream, type SpanMaker, TracedStream } from './traced-stream.js';
+import { ClusterError, errorText, readField } from '../../base/errors.ts';
+import { isThenable } from '../../base/thenable.ts';
+import type { ClientInterceptor, ServerInterceptor } from './service-types.ts';
+import { loadTraceApi, type TraceApi, tracedReadsKey } from './trace-api.ts';
+import { isRpcStream, type SpanMaker, TracedStream } from './traced-stream.ts';
 
 /** The interceptors for both sides, for `createNode({ rpc: traceCalls() })`. */
 export interface CallTracing {

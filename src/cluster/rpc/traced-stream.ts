@@ -1,8 +1,8 @@
 import type { Context, Span } from '@opentelemetry/api';
 import { Observable } from 'rxjs/internal/Observable';
-import { observableKey } from './observable-key.js';
-import type { RpcStream } from './service-types.js';
-import { findCallerTrace, type TraceApi } from './trace-api.js';
+import { observableKey } from './observable-key.ts';
+import type { RpcStream } from './service-types.ts';
+import { findCallerTrace, type TraceApi } from './trace-api.ts';
 
 /** Starts and ends spans. There is no error when the stream ended normally or the program stopped reading. */
 export interface SpanMaker {

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
 
 /**
  * Key-value tables that all nodes share, such as those of subscriptions and services. They let a node decide locally

@@ -1,20 +1,20 @@
-import { ignoringSink } from '../link/machine/ignoring-sink.js';
-import { assert } from '../../base/assert.js';
-import { ByteReader, emptyBytes } from '../../base/bytes.js';
-import { after, type Clock } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import type { TableEffects } from './machine/table-effects.js';
-import { TableMachine } from './machine/table-machine.js';
-import { tableLimits, type TableLimits } from './machine/table-limits.js';
-import type { Startable } from '../../base/lifecycle.js';
-import { type IncomingStream, type Link, type Links, type Stream, streamErrorCodes } from '../link/api.js';
-import type { MemberEvent, Membership } from '../membership/api.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { SharedTable, TableChange, Tables } from './api.js';
-import { tableMetrics } from './table-metrics.js';
+import { ignoringSink } from '../link/machine/ignoring-sink.ts';
+import { assert } from '../../base/assert.ts';
+import { ByteReader, emptyBytes } from '../../base/bytes.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import type { TableEffects } from './machine/table-effects.ts';
+import { TableMachine } from './machine/table-machine.ts';
+import { tableLimits, type TableLimits } from './machine/table-limits.ts';
+import type { Startable } from '../../base/lifecycle.ts';
+import { type IncomingStream, type Link, type Links, type Stream, streamErrorCodes } from '../link/api.ts';
+import type { MemberEvent, Membership } from '../membership/api.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { SharedTable, TableChange, Tables } from './api.ts';
+import { tableMetrics } from './table-metrics.ts';
 
 export interface SharedTablesDeps {
   readonly links: Links;

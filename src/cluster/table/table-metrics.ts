@@ -1,4 +1,4 @@
-import { declareCounter } from '../../io/metrics/declared-metric.js';
+import { declareCounter } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of shared tables. */
 export const tableMetrics = {

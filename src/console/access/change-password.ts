@@ -1,8 +1,8 @@
-import { isPasswordHash } from '../../cluster/access/passwords.js';
-import { ClusterError } from '../../base/errors.js';
-import { requireUnrestrictedLogin } from '../../node/logins/api-tokens.js';
-import type { Caller } from '../../node/logins/caller.js';
-import type { RequestGuard } from './request-guard.js';
+import { isPasswordHash } from '../../cluster/access/passwords.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { requireUnrestrictedLogin } from '../../node/logins/api-tokens.ts';
+import type { Caller } from '../../node/logins/caller.ts';
+import type { RequestGuard } from './request-guard.ts';
 
 export interface PasswordParts {
   readonly guard: RequestGuard;

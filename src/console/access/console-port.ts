@@ -1,12 +1,12 @@
 import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
-import type { IpRange } from '../../base/ip-range.js';
-import { findForwardedHost } from '../../io/transport/forwarded-for.js';
+import type { IpRange } from '../../base/ip-range.ts';
+import { findForwardedHost } from '../../io/transport/forwarded-for.ts';
 import {
   type MovableUnauthenticatedConnection,
   UnauthenticatedLimit,
   type UnauthenticatedLimitDeps,
-} from '../../io/transport/unauthenticated-limit.js';
+} from '../../io/transport/unauthenticated-limit.ts';
 
 /** Time that a client has to send a complete request. */
 export const requestMs = 30_000;

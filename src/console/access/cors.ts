@@ -1,5 +1,5 @@
-import { textResponse } from '../error-response.js';
-import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
+import { textResponse } from '../error-response.ts';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.ts';
 
 /** How long a browser may cache a preflight response. Every request is still checked. */
 const preflightSeconds = 600;

@@ -2,10 +2,10 @@
  * The two HTTP endpoints with which a browser logs in at the console (the web server of a node) through an OpenID
  * Connect provider, by the authorization code flow.
  */
-import { ClusterError, errorText } from '../../base/errors.js';
-import { refusal, textResponse } from '../error-response.js';
-import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
-import type { GuardParts } from './request-guard.js';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { refusal, textResponse } from '../error-response.ts';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.ts';
+import type { GuardParts } from './request-guard.ts';
 
 const noProvider = 'this console has no OIDC provider';
 /** Time that a user has to log in at the provider. */

@@ -1,13 +1,13 @@
-import type { Access } from '../../cluster/access/api.js';
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { majorityMs, readMachineMs } from '../../base/time/cautious-time.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { Secrets } from '../../base/secrets.js';
-import { textToBytes } from '../../base/text.js';
-import { Caller, type LoginInfo } from '../../node/logins/caller.js';
-import type { SessionUser } from '../../node/logins/logins.js';
-import type { OidcSettings } from './oidc-options.js';
-import type { Claims, OidcProvider } from './oidc-provider.js';
+import type { Access } from '../../cluster/access/api.ts';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import { majorityMs, readMachineMs } from '../../base/time/cautious-time.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { textToBytes } from '../../base/text.ts';
+import { Caller, type LoginInfo } from '../../node/logins/caller.ts';
+import type { SessionUser } from '../../node/logins/logins.ts';
+import type { OidcSettings } from './oidc-options.ts';
+import type { Claims, OidcProvider } from './oidc-provider.ts';
 
 /** A user of the provider who has at least one role in this cluster. */
 export interface OidcUser {
@@ -68,7 +68,7 @@ export class OidcLogin {
     if (this.#retryAt !== undefined && clock.now() >= this.#retryAt) this.#provider = this.#retryAt = undefined;
     const skewMs = majorityMs(clock) - readMachineMs(clock);
     if (Math.abs(skewMs - this.#skewMs) > skewChangeMsMax) [this.#provider, this.#skewMs] = [undefined, skewMs];
-    this.#provider ??= import('./oidc-provider.js')
+    this.#provider ??= import('./oidc-provider.ts')
       .then(({ discoverProvider }) => discoverProvider(this.settings, this.#skewMs))
       .catch((cause: unknown) => {
         this.#retryAt = after(clock.now(), retryMs);

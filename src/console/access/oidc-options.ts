@@ -1,7 +1,7 @@
-import type { Resolved } from '../../config/field.js';
-import { converted, fields, having, list, map, pem, secret, text } from '../../config/kinds.js';
-import { isLoopbackHost } from '../../base/address.js';
-import { clientTls } from '../../io/tls/tls-fields.js';
+import type { Resolved } from '../../config/field.ts';
+import { converted, fields, having, list, map, pem, secret, text } from '../../config/kinds.ts';
+import { isLoopbackHost } from '../../base/address.ts';
+import { clientTls } from '../../io/tls/tls-fields.ts';
 
 /** A URL that is HTTPS or loopback, because authorization codes and cookies are sent to it. */
 const safeUrl = converted(text(), (urlText) => {

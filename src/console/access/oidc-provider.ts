@@ -1,12 +1,12 @@
 import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
 import * as client from 'openid-client';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { timeToDate } from '../../base/date-text.js';
-import { readCertificates } from '../../io/tls/certificates.js';
-import { toConnectTls } from '../../io/tls/tls-options.js';
-import { createFetch } from './provider-fetch.js';
-import type { OidcSettings } from './oidc-options.js';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { timeToDate } from '../../base/date-text.ts';
+import { readCertificates } from '../../io/tls/certificates.ts';
+import { toConnectTls } from '../../io/tls/tls-options.ts';
+import { createFetch } from './provider-fetch.ts';
+import type { OidcSettings } from './oidc-options.ts';
 
 /** The claims of a token, by name. */
 export type Claims = Readonly<Record<string, unknown>>;

@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { ByteWriter } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import type { ConnectTls } from '../../io/tls/tls-options.js';
+import { ByteWriter } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { ConnectTls } from '../../io/tls/tls-options.ts';
 
 /** The options that the OIDC libraries pass to `fetch`. */
 interface FetchOptions {

@@ -1,22 +1,22 @@
-import { isLoopbackHost } from '../../base/address.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { every } from '../../base/time/every.js';
-import { within } from '../../base/time/waiting.js';
-import type { Access } from '../../cluster/access/api.js';
-import { refusal } from '../error-response.js';
-import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
-import type { AuditLog } from '../../host/audit-log.js';
-import { type ApiTokens, isApiToken } from '../../node/logins/api-tokens.js';
-import type { Logger } from '../../base/logger.js';
-import { findCorsOrigin } from './cors.js';
-import { Caller, type ConsoleUser, mayUseConsole } from '../../node/logins/caller.js';
-import { EarlyLogin, isUser, type KnownUser, type Logins } from '../../node/logins/logins.js';
-import type { OidcLogin } from './oidc-login.js';
-import type { SessionCookies } from './session-cookies.js';
-import type { GuessLimit } from '../../cluster/access/guess-limit.js';
+import { isLoopbackHost } from '../../base/address.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { every } from '../../base/time/every.ts';
+import { within } from '../../base/time/waiting.ts';
+import type { Access } from '../../cluster/access/api.ts';
+import { refusal } from '../error-response.ts';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.ts';
+import type { AuditLog } from '../../host/audit-log.ts';
+import { type ApiTokens, isApiToken } from '../../node/logins/api-tokens.ts';
+import type { Logger } from '../../base/logger.ts';
+import { findCorsOrigin } from './cors.ts';
+import { Caller, type ConsoleUser, mayUseConsole } from '../../node/logins/caller.ts';
+import { EarlyLogin, isUser, type KnownUser, type Logins } from '../../node/logins/logins.ts';
+import type { OidcLogin } from './oidc-login.ts';
+import type { SessionCookies } from './session-cookies.ts';
+import type { GuessLimit } from '../../cluster/access/guess-limit.ts';
 
 /**
  * Finds the user of a request by its headers, such as a token or the cookie of another program. `from` is the address

@@ -2,15 +2,15 @@
  * The HTTP endpoints with which the console's web page logs a user in and out, by password or through an OIDC provider,
  * and finds out who is logged in and what that user may do.
  */
-import { packageVersion } from '../../base/version.js';
-import type { AdminArea } from '../../cluster/access/api.js';
-import type { ConsoleNode } from '../console-node.js';
-import { errorToResponse, jsonResponse, refusal } from '../error-response.js';
-import type { ConsoleRequest, PlainResponse } from '../http-message.js';
-import { required } from '../../host/operations/inputs.js';
-import { readBody } from '../read-input.js';
-import { beginOidc, endOidc } from './oidc-handlers.js';
-import type { GuardParts, RequestGuard } from './request-guard.js';
+import { packageVersion } from '../../base/version.ts';
+import type { AdminArea } from '../../cluster/access/api.ts';
+import type { ConsoleNode } from '../console-node.ts';
+import { errorToResponse, jsonResponse, refusal } from '../error-response.ts';
+import type { ConsoleRequest, PlainResponse } from '../http-message.ts';
+import { required } from '../../host/operations/inputs.ts';
+import { readBody } from '../read-input.ts';
+import { beginOidc, endOidc } from './oidc-handlers.ts';
+import type { GuardParts, RequestGuard } from './request-guard.ts';
 
 /** The response of `GET /api/session`, which the page requests first. An unauthenticated client gets `null`. */
 export interface SessionInfo {

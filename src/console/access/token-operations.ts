@@ -1,9 +1,9 @@
-import { duration, fields, secret, text } from '../../config/kinds.js';
-import { optional, required } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import type { ConsoleOperationRequest } from '../own-request.js';
-import { type Caller, tokenActions } from '../../node/logins/caller.js';
-import { type StoredToken, tokenPermissions } from '../../node/logins/stored-token.js';
+import { duration, fields, secret, text } from '../../config/kinds.ts';
+import { optional, required } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import type { ConsoleOperationRequest } from '../own-request.ts';
+import { type Caller, tokenActions } from '../../node/logins/caller.ts';
+import { type StoredToken, tokenPermissions } from '../../node/logins/stored-token.ts';
 
 const dayMs = 86_400_000;
 

@@ -1,7 +1,7 @@
-import { packageVersion } from '../../base/version.js';
-import type { Caller } from '../../node/logins/caller.js';
-import type { NodeResponses } from '../../host/operations/call-nodes.js';
-import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
+import { packageVersion } from '../../base/version.ts';
+import type { Caller } from '../../node/logins/caller.ts';
+import type { NodeResponses } from '../../host/operations/call-nodes.ts';
+import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.ts';
 
 /**
  * Describes the events defined on all nodes as an AsyncAPI 3.0 document, limited to the topics that the caller may use.

@@ -1,7 +1,7 @@
-import { Backlog } from '../../base/backlog.js';
-import type { Clock } from '../../base/clock.js';
-import { type Sliced, SliceQueue } from '../../base/time/slices.js';
-import { LongValues } from './long-values.js';
+import { Backlog } from '../../base/backlog.ts';
+import type { Clock } from '../../base/clock.ts';
+import { type Sliced, SliceQueue } from '../../base/time/slices.ts';
+import { LongValues } from './long-values.ts';
 
 /** Largest WebSocket message that is parsed immediately. Longer ones are queued in `LongMessages`. */
 export const shortMessageBytesMax = 65_536;

@@ -3,20 +3,20 @@
  * string above `longStringLength`, or an object that was decoded from a large message. Work "in time slices" is a
  * generator that yields to the event loop every few milliseconds.
  */
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { estimateMutableBytes } from '../../base/heap-bytes.js';
-import { toJson } from '../../base/plain-json.js';
-import { textToBytes } from '../../base/text.js';
-import { type Sliced, SliceQueue } from '../../base/time/slices.js';
-import type { BusEvent } from '../../cluster/bus/api.js';
-import { findShortJson, type JsonAffixes, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
-import { rememberBytes } from '../../io/codec/known-bytes.js';
-import { findDecodedSize, setDecodedSize } from '../../io/codec/sliced-reader.js';
-import { packPlainInSlices } from '../../io/codec/sliced-writer.js';
-import { joinInSlices } from '../../io/codec/utf8-builder.js';
-import { ValueJsonCache } from '../value-json-cache.js';
-import { ShortEventCache } from './short-event-cache.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { estimateMutableBytes } from '../../base/heap-bytes.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { textToBytes } from '../../base/text.ts';
+import { type Sliced, SliceQueue } from '../../base/time/slices.ts';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import { findShortJson, type JsonAffixes, toJsonBytesInSlices } from '../../io/codec/json-writer.ts';
+import { rememberBytes } from '../../io/codec/known-bytes.ts';
+import { findDecodedSize, setDecodedSize } from '../../io/codec/sliced-reader.ts';
+import { packPlainInSlices } from '../../io/codec/sliced-writer.ts';
+import { joinInSlices } from '../../io/codec/utf8-builder.ts';
+import { ValueJsonCache } from '../value-json-cache.ts';
+import { ShortEventCache } from './short-event-cache.ts';
 
 /**
  * Number of long values that may be in serialization at the same time, regardless of their size. Each can take an

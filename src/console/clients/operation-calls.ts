@@ -1,13 +1,13 @@
-import type { InvokeOptions } from '../../cluster/rpc/api.js';
-import { assert } from '../../base/assert.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { callWire, follow } from '../../host/operations/call-nodes.js';
-import { needsKey, type Operation } from '../../host/operations/operation.js';
-import type { Caller } from '../../node/logins/caller.js';
-import type { ConsoleNode } from '../console-node.js';
-import { toTenantNode } from '../tenant-node.js';
-import type { AllowedCall, ServiceCall } from './service-calls.js';
+import type { InvokeOptions } from '../../cluster/rpc/api.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { callWire, follow } from '../../host/operations/call-nodes.ts';
+import { needsKey, type Operation } from '../../host/operations/operation.ts';
+import type { Caller } from '../../node/logins/caller.ts';
+import type { ConsoleNode } from '../console-node.ts';
+import { toTenantNode } from '../tenant-node.ts';
+import type { AllowedCall, ServiceCall } from './service-calls.ts';
 
 export interface OperationCallParts {
   readonly node: ConsoleNode;

@@ -1,8 +1,8 @@
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { callEachNode, type NodeResponses } from '../../host/operations/call-nodes.js';
-import { nodeWires } from '../../node/operations.js';
-import type { ConsoleNode } from '../console-node.js';
-import type { NodeSchemas } from '../../node/guests/node-schemas.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import { callEachNode, type NodeResponses } from '../../host/operations/call-nodes.ts';
+import { nodeWires } from '../../node/operations.ts';
+import type { ConsoleNode } from '../console-node.ts';
+import type { NodeSchemas } from '../../node/guests/node-schemas.ts';
 
 const periodMs = 1000;
 

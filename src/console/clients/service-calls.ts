@@ -2,12 +2,12 @@
  * Lets clients of the console call the services of the cluster, over HTTP or WebSocket or from the command line. The
  * console's node checks the user's permission, and then makes the RPC call on the user's behalf.
  */
-import { base64ToBytes } from '../../base/base64.js';
-import type { CancelToken } from '../../base/cancel.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { InvokeOptions } from '../../cluster/rpc/api.js';
-import type { Caller } from '../../node/logins/caller.js';
-import type { ConsoleNode } from '../console-node.js';
+import { base64ToBytes } from '../../base/base64.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { InvokeOptions } from '../../cluster/rpc/api.ts';
+import type { Caller } from '../../node/logins/caller.ts';
+import type { ConsoleNode } from '../console-node.ts';
 
 /** A service call from a client that is not a node, such as a browser. */
 export interface ServiceCall {

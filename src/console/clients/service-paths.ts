@@ -1,9 +1,9 @@
-import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
-import type { Caller } from '../../node/logins/caller.js';
-import type { NodeResponses } from '../../host/operations/call-nodes.js';
-import type { ConsoleNode } from '../console-node.js';
-import { addSchema, type ErrorSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
-import { takesKeyHeader } from './service-calls.js';
+import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.ts';
+import type { Caller } from '../../node/logins/caller.ts';
+import type { NodeResponses } from '../../host/operations/call-nodes.ts';
+import type { ConsoleNode } from '../console-node.ts';
+import { addSchema, type ErrorSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.ts';
+import { takesKeyHeader } from './service-calls.ts';
 
 /** A part of an OpenAPI document. */
 export interface ServicePaths {

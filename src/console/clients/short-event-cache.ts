@@ -1,4 +1,4 @@
-import type { BusEvent } from '../../cluster/bus/api.js';
+import type { BusEvent } from '../../cluster/bus/api.ts';
 
 /**
  * Longest message that is cached. The limit is low, because the event stays in memory until the next one replaces it.

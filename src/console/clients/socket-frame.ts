@@ -1,12 +1,12 @@
-import { type DataError, isData } from '../../base/data.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { checkInteger, findStringMapError, secretOptionError } from '../../base/option-checks.js';
-import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../base/json-size.js';
-import { losesDigits } from '../../base/parse-json.js';
-import { findDataErrorInSlices, parseExactJsonInSlices, type ChunkVisitor } from '../../base/sliced-json.js';
-import { textToBytes } from '../../base/text.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { prepareLongValue } from './long-values.js';
+import { type DataError, isData } from '../../base/data.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { checkInteger, findStringMapError, secretOptionError } from '../../base/option-checks.ts';
+import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../base/json-size.ts';
+import { losesDigits } from '../../base/parse-json.ts';
+import { findDataErrorInSlices, parseExactJsonInSlices, type ChunkVisitor } from '../../base/sliced-json.ts';
+import { textToBytes } from '../../base/text.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { prepareLongValue } from './long-values.ts';
 
 /** The fields of a message that can hold arbitrary values. */
 type DataName = 'value' | 'input';

@@ -1,22 +1,22 @@
 import { IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { CancelSource } from '../../base/cancel.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Gauge, Metrics } from '../../io/metrics/api.js';
-import { refusal } from '../error-response.js';
-import { toRequest } from '../http-listener.js';
-import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
-import { patternsMax } from '../../cluster/access/pattern-size.js';
-import { TurnBudget } from '../../base/time/turn-budget.js';
-import { LongMessages } from './long-messages.js';
-import { type ConnectionParts, SocketConnection } from './socket-connection.js';
-import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../io/transport/unauthenticated-limit.js';
-import { ReadTimeSlice } from '../../io/transport/read-time-slice.js';
-import { deviceReading } from '../../io/transport/transport-defaults.js';
-import { limitFrames } from '../../io/transport/websocket-limits.js';
-import type { ConsolePort } from '../access/console-port.js';
-import { consoleMetrics } from '../console-metrics.js';
+import { CancelSource } from '../../base/cancel.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Gauge, Metrics } from '../../io/metrics/api.ts';
+import { refusal } from '../error-response.ts';
+import { toRequest } from '../http-listener.ts';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.ts';
+import { patternsMax } from '../../cluster/access/pattern-size.ts';
+import { TurnBudget } from '../../base/time/turn-budget.ts';
+import { LongMessages } from './long-messages.ts';
+import { type ConnectionParts, SocketConnection } from './socket-connection.ts';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../io/transport/unauthenticated-limit.ts';
+import { ReadTimeSlice } from '../../io/transport/read-time-slice.ts';
+import { deviceReading } from '../../io/transport/transport-defaults.ts';
+import { limitFrames } from '../../io/transport/websocket-limits.ts';
+import type { ConsolePort } from '../access/console-port.ts';
+import { consoleMetrics } from '../console-metrics.ts';
 
 export interface SocketParts extends Omit<
   ConnectionParts,

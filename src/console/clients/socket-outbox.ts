@@ -1,6 +1,6 @@
-import { textToBytes } from '../../base/text.js';
-import type { WriteTimeSlice } from '../../io/transport/write-time-slice.js';
-import { toEventMessage } from './short-event-cache.js';
+import { textToBytes } from '../../base/text.ts';
+import type { WriteTimeSlice } from '../../io/transport/write-time-slice.ts';
+import { toEventMessage } from './short-event-cache.ts';
 
 /** The JSON of a message. A long message is already encoded as UTF-8. */
 export type SocketMessage = string | Uint8Array;

@@ -1,11 +1,11 @@
-import type { RpcApi } from '../../cluster/rpc/api.js';
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import { nodeWires } from '../../node/operations.js';
-import type { NodeFigures } from '../../node/summary/node-figures.js';
-import type { Round } from './fleet-figures.js';
-import { fetchLegacyFigures } from './legacy-figures.js';
+import type { RpcApi } from '../../cluster/rpc/api.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import { nodeWires } from '../../node/operations.ts';
+import type { NodeFigures } from '../../node/summary/node-figures.ts';
+import type { Round } from './fleet-figures.ts';
+import { fetchLegacyFigures } from './legacy-figures.ts';
 
 /** The services that contribute to the figures. A node that runs none of them is not queried. */
 const services = ['devices', 'mqtt', 'rules', 'bridges', 'streams'].map((name) => `scalebus.${name}`);

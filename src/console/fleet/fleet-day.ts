@@ -1,8 +1,8 @@
-import { readField } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { StateStore } from '../../io/storage/state-store.js';
-import { type Figure, figureNames, type FleetFigures } from './fleet-figures.js';
+import { readField } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { StateStore } from '../../io/storage/state-store.ts';
+import { type Figure, figureNames, type FleetFigures } from './fleet-figures.ts';
 
 /** The time between two entries. */
 export const minuteMs = 60_000;

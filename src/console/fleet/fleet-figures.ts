@@ -3,9 +3,9 @@
  * connected devices and undelivered messages. This file adds them up from the values of the single nodes, and selects
  * those that a user may see.
  */
-import type { AdminArea } from '../../cluster/access/api.js';
-import type { PermissionHolder } from '../../host/operations/operation-request.js';
-import type { NodeFigures } from '../../node/summary/node-figures.js';
+import type { AdminArea } from '../../cluster/access/api.ts';
+import type { PermissionHolder } from '../../host/operations/operation-request.ts';
+import type { NodeFigures } from '../../node/summary/node-figures.ts';
 
 /** Sums over all nodes at one time. A figure is absent if it is not known, or if the caller may not see it. */
 export interface FleetFigures {

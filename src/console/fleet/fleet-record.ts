@@ -1,13 +1,13 @@
-import type { RpcApi } from '../../cluster/rpc/api.js';
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import type { CancelTimer } from '../../base/clock.js';
-import { onGrid } from '../../base/time/grid.js';
-import type { HostNode } from '../../host/host-node.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import { wiresOf } from '../../host/operations/wire.js';
-import { fetchFigures } from './fetch-figures.js';
-import { FleetDay, isWithinLastDay, minuteMs } from './fleet-day.js';
-import { figureNames, type FleetFigures, type Round, roundToFigures } from './fleet-figures.js';
+import type { RpcApi } from '../../cluster/rpc/api.ts';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import type { CancelTimer } from '../../base/clock.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import { wiresOf } from '../../host/operations/wire.ts';
+import { fetchFigures } from './fetch-figures.ts';
+import { FleetDay, isWithinLastDay, minuteMs } from './fleet-day.ts';
+import { figureNames, type FleetFigures, type Round, roundToFigures } from './fleet-figures.ts';
 
 /** The service with which consoles exchange their history. It returns the entries that are newer than `afterMs`. */
 const fleetContract = defineService('scalebus.fleet', {

@@ -2,10 +2,10 @@
  * Supports nodes up to release 0.2.0 in the console's fleet overview. They do not have the method `figures`, which
  * returns a node's counts of devices, alarms and backlogs.
  */
-import type { RpcApi } from '../../cluster/rpc/api.js';
-import { callWire } from '../../host/operations/call-nodes.js';
-import { nodeWires } from '../../node/operations.js';
-import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.js';
+import type { RpcApi } from '../../cluster/rpc/api.ts';
+import { callWire } from '../../host/operations/call-nodes.ts';
+import { nodeWires } from '../../node/operations.ts';
+import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.ts';
 
 /** The metric in which such a node has the backlog of its stream consumers. */
 const legacyConsumersMetric = 'scalebus_consumer_waiting';

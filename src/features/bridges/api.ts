@@ -4,10 +4,10 @@
  * own queue and connection. A message that it stops retrying becomes a *dead letter*, which is kept in a separate
  * stream.
  */
-import type { BridgeEnd } from './api/bridge.js';
-import type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.js';
+import type { BridgeEnd } from './api/bridge.ts';
+import type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.ts';
 
-export type { BridgeCounters, BridgeDropReason, BridgeServerInfo } from './api/bridge-results.js';
+export type { BridgeCounters, BridgeDropReason, BridgeServerInfo } from './api/bridge-results.ts';
 
 /**
  * Bridges carry events to external systems and back. Methods that take a name reject with `not-found` if there is no

@@ -1,7 +1,7 @@
-import { isReady, type NodeReport } from './bridge-reports.js';
-import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import type { HostParts } from '../../host/host-parts.js';
-import { declareCounter, declareGauge, type GaugeReading } from '../../io/metrics/declared-metric.js';
+import { isReady, type NodeReport } from './bridge-reports.ts';
+import { CounterMetrics } from '../../io/metrics/counter-metrics.ts';
+import type { HostParts } from '../../host/host-parts.ts';
+import { declareCounter, declareGauge, type GaugeReading } from '../../io/metrics/declared-metric.ts';
 
 /**
  * The metrics of bridges. A *part* is one queue of a bridge, with its connection. Where a comment lists words, they are

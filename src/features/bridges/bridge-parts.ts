@@ -5,20 +5,20 @@
  * connection to the external server. The node that is the leader of that stream sends its records. A record is
  * *finished* once it is delivered or dropped, and the stored *progress* says which records are finished.
  */
-import type { Clock } from '../../base/clock.js';
-import type { LimitedLog } from '../../base/limited-log.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import type { BridgeServer } from './api/bridge.js';
-import type { BridgeIntakeCounters, BridgeReceiveCounters } from './api.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { NodeHealth } from '../../host/node-health.js';
-import type { Connection } from '../../io/transport/connections.js';
-import type { Log } from '../../io/storage/log.js';
-import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.js';
-import type { AppendQueue, AppendResult, NewRecord, StoreBatch } from '../../state/streams/api/engine.js';
-import type { Sinks } from '../../state/sinks/api.js';
+import type { Clock } from '../../base/clock.ts';
+import type { LimitedLog } from '../../base/limited-log.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import type { BridgeServer } from './api/bridge.ts';
+import type { BridgeIntakeCounters, BridgeReceiveCounters } from './api.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { Connection } from '../../io/transport/connections.ts';
+import type { Log } from '../../io/storage/log.ts';
+import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.ts';
+import type { AppendQueue, AppendResult, NewRecord, StoreBatch } from '../../state/streams/api/engine.ts';
+import type { Sinks } from '../../state/sinks/api.ts';
 
 /** A queue whose leader is this node. */
 export interface QueueLeader {

@@ -1,17 +1,17 @@
-import type { FoundRetained, OtherBridges, QueueResponses, QueueState, Receipt } from './bridge-parts.js';
-import { joinReports, type NodeReport } from './bridge-reports.js';
-import type { SentState } from './part-runner.js';
-import type { RunningBridge } from './running-bridge.js';
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import { CancelSource } from '../../base/cancel.js';
-import { ClusterError } from '../../base/errors.js';
-import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
-import { normalizeTopic } from '../../base/topic.js';
-import { byMethod, findMissingCapability } from '../../host/capabilities.js';
-import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.js';
-import { checkAppendOptions } from '../../state/streams/api/engine.js';
-import type { HostNode } from '../../host/host-node.js';
-import { nodesOf } from '../../host/operations/call-nodes.js';
+import type { FoundRetained, OtherBridges, QueueResponses, QueueState, Receipt } from './bridge-parts.ts';
+import { joinReports, type NodeReport } from './bridge-reports.ts';
+import type { SentState } from './part-runner.ts';
+import type { RunningBridge } from './running-bridge.ts';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import { CancelSource } from '../../base/cancel.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
+import { normalizeTopic } from '../../base/topic.ts';
+import { byMethod, findMissingCapability } from '../../host/capabilities.ts';
+import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.ts';
+import { checkAppendOptions } from '../../state/streams/api/engine.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { nodesOf } from '../../host/operations/call-nodes.ts';
 
 type Command = 'pause' | 'resume' | 'replay';
 

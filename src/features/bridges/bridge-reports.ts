@@ -1,5 +1,5 @@
-import { initialProgress } from './machine/progress.js';
-import type { BridgeInfo, BridgePartInfo, BridgeState } from './api.js';
+import { initialProgress } from './machine/progress.ts';
+import type { BridgeInfo, BridgePartInfo, BridgeState } from './api.ts';
 
 /**
  * The status of a bridge as one node sees it. A bridge consists of parts, each a queue with its connection, and `parts`

@@ -3,8 +3,8 @@
  * speaks to the external system. For example, the connector with which the device history writes to a database may
  * confirm a message to the bridge before all work for it is done, and must not forget that work in a crash.
  */
-import type { StreamDefinition } from '../../state/streams/api.js';
-import type { BridgeDropReason } from './api/bridge-results.js';
+import type { StreamDefinition } from '../../state/streams/api.ts';
+import type { BridgeDropReason } from './api/bridge-results.ts';
 
 /** The part of a bridge (one queue with its connection) that stores a `ConnectorState`, as the connector sees it. */
 export interface ConnectorStateOwner {

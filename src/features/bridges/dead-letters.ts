@@ -1,11 +1,11 @@
-import { withoutUndefined } from '../../base/option-checks.js';
-import { readField } from '../../base/errors.js';
-import { textToBytes } from '../../base/text.js';
-import { routeHeader, viaHeader, withoutHeaders } from './machine/marks.js';
-import type { Progress } from './machine/progress.js';
-import type { StreamDefinition, StreamEvent } from '../../state/streams/api.js';
-import type { RunningBridgeDeps } from './bridge-parts.js';
-import { QueueWriter } from './queue-writer.js';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { readField } from '../../base/errors.ts';
+import { textToBytes } from '../../base/text.ts';
+import { routeHeader, viaHeader, withoutHeaders } from './machine/marks.ts';
+import type { Progress } from './machine/progress.ts';
+import type { StreamDefinition, StreamEvent } from '../../state/streams/api.ts';
+import type { RunningBridgeDeps } from './bridge-parts.ts';
+import { QueueWriter } from './queue-writer.ts';
 
 const reasonHeader = 'dead-letter-reason';
 const truncatedHeadersBytesMax = 32 * 1024;

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import { Pending } from '../../base/pending.js';
-import { endsInTime, within } from '../../base/time/waiting.js';
-import type { RunningBridgeDeps, Receipt } from './bridge-parts.js';
+import { ClusterError } from '../../base/errors.ts';
+import { Pending } from '../../base/pending.ts';
+import { endsInTime, within } from '../../base/time/waiting.ts';
+import type { RunningBridgeDeps, Receipt } from './bridge-parts.ts';
 
 /** Timeout for fetching the server's error, which is added to the error of a late message. */
 const errorQueryTimeoutMs = 500;

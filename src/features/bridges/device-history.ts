@@ -1,6 +1,6 @@
-import type { FeatureHost } from '../../host/feature.js';
-import type { ReadDeviceHistory } from '../devices/api.js';
-import { loadBridges } from './load-bridges.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { ReadDeviceHistory } from '../devices/api.ts';
+import { loadBridges } from './load-bridges.ts';
 
 /**
  * Lets `devices.history` read the reports of a device from the database that a bridge writes. The returned function

@@ -1,10 +1,10 @@
-import type { Unlisten } from '../../base/listeners.js';
-import type { BusEvent } from '../../cluster/bus/api.js';
-import { type RunningBridgeDeps, queueName } from './bridge-parts.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { mayEndOwnLoop } from './file/read-routes.js';
-import { type Match, toEvent } from './forwards.js';
-import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/marks.js';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import { type RunningBridgeDeps, queueName } from './bridge-parts.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { mayEndOwnLoop } from './file/read-routes.ts';
+import { type Match, toEvent } from './forwards.ts';
+import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/marks.ts';
 
 /**
  * Detects echoes: events that another bridge has received, and that this bridge would only send back to where they came

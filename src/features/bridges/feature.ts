@@ -1,15 +1,15 @@
-import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
-import { readField } from '../../base/errors.js';
-import { checkFunction, optionError } from '../../base/option-checks.js';
-import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
-import { resources } from '../../state/resources/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { sinks } from '../../state/sinks/feature.js';
-import { broker } from '../broker/feature.js';
-import { bridgeHistory } from '../devices/api/directory.js';
-import { devices } from '../devices/feature.js';
-import type { Bridges } from './api.js';
-import { bridgesRef, loadBridges, customConnectorsOf } from './load-bridges.js';
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.ts';
+import { readField } from '../../base/errors.ts';
+import { checkFunction, optionError } from '../../base/option-checks.ts';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.ts';
+import { resources } from '../../state/resources/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { sinks } from '../../state/sinks/feature.ts';
+import { broker } from '../broker/feature.ts';
+import { bridgeHistory } from '../devices/api/directory.ts';
+import { devices } from '../devices/feature.ts';
+import type { Bridges } from './api.ts';
+import { bridgesRef, loadBridges, customConnectorsOf } from './load-bridges.ts';
 
 /** Bridges to other brokers, databases and webhooks. Their queues are streams. */
 export const bridges = defineFeature({
@@ -19,11 +19,11 @@ export const bridges = defineFeature({
   uses: [sinks, resources, devices, broker],
   // Stop after the default shutdown stage, because its features may publish events until they have stopped.
   stops: 'storage',
-  load: () => import('./start.js'),
-  kinds: () => import('./kinds.js'),
-  documents: () => import('./kinds.js'),
-  operations: () => import('./operations.js'),
-  extensions: [extend(bridgeHistory, () => import('./device-history.js'))],
+  load: () => import('./start.ts'),
+  kinds: () => import('./kinds.ts'),
+  documents: () => import('./kinds.ts'),
+  operations: () => import('./operations.ts'),
+  extensions: [extend(bridgeHistory, () => import('./device-history.ts'))],
   api: createApi,
 });
 

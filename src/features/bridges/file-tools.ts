@@ -1,14 +1,14 @@
 import { readFile } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
-import type { Language } from './file/field-kinds.js';
-import type { FieldTools } from './file/fields.js';
-import { SecretRedactor, type SecretSource } from './file/secret-redactor.js';
-import { must } from '../../base/assert.js';
-import type { Clock } from '../../base/clock.js';
-import { decodeTextFile } from '../../config/text-file.js';
-import { ExpressionCompiler } from '../../expression/expression-compiler.js';
-import type { SourceText, ReportError, RuleFunctions } from '../../expression/api.js';
-import { TemplateCompiler } from '../../expression/template-compiler.js';
+import type { Language } from './file/field-kinds.ts';
+import type { FieldTools } from './file/fields.ts';
+import { SecretRedactor, type SecretSource } from './file/secret-redactor.ts';
+import { must } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { decodeTextFile } from '../../config/text-file.ts';
+import { ExpressionCompiler } from '../../expression/expression-compiler.ts';
+import type { SourceText, ReportError, RuleFunctions } from '../../expression/api.ts';
+import { TemplateCompiler } from '../../expression/template-compiler.ts';
 
 /**
  * Creates what is needed to read the fields of one bridge definition: compilers for its expressions and templates, and

@@ -1,10 +1,10 @@
-import { bothSidesHeader, derivedHeader } from '../../cluster/access/system-names.js';
-import { metaHeader } from '../../cluster/rpc/context-meta.js';
-import { toHeapBytes, estimateMutableBytes } from '../../base/heap-bytes.js';
-import { toJson } from '../../base/plain-json.js';
-import { textInto, textToBytes, utf8Length } from '../../base/text.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../base/topic.js';
+import { bothSidesHeader, derivedHeader } from '../../cluster/access/system-names.ts';
+import { metaHeader } from '../../cluster/rpc/context-meta.ts';
+import { toHeapBytes, estimateMutableBytes } from '../../base/heap-bytes.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { textInto, textToBytes, utf8Length } from '../../base/text.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../base/topic.ts';
 import {
   backHeader,
   fromHeader,
@@ -17,23 +17,23 @@ import {
   routeMarkToString,
   viaHeader,
   withoutHeaders,
-} from './machine/marks.js';
+} from './machine/marks.ts';
 import {
   findFallbackIndex,
   listMatchingFingerprints,
   joinFingerprints,
   type PastForwards,
   readPastForwards,
-} from './machine/past-forwards.js';
-import { findRouteAfterEdit, hasSameWhere } from './machine/route-traits.js';
-import type { WindowItem } from './machine/send-window.js';
-import { findShortJson, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
-import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.js';
-import type { BridgeMessage } from './api/bridge.js';
-import type { BusEvent } from '../../cluster/bus/api.js';
-import { traceTopicHeader } from '../../io/metrics/tracing.js';
-import type { StreamEvent } from '../../state/streams/api.js';
-import { decodeInSlices, type Forward } from './file/read-routes.js';
+} from './machine/past-forwards.ts';
+import { findRouteAfterEdit, hasSameWhere } from './machine/route-traits.ts';
+import type { WindowItem } from './machine/send-window.ts';
+import { findShortJson, toJsonBytesInSlices } from '../../io/codec/json-writer.ts';
+import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.ts';
+import type { BridgeMessage } from './api/bridge.ts';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import { traceTopicHeader } from '../../io/metrics/tracing.ts';
+import type { StreamEvent } from '../../state/streams/api.ts';
+import { decodeInSlices, type Forward } from './file/read-routes.ts';
 
 type StringMap = BusEvent['headers'];
 

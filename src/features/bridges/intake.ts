@@ -1,19 +1,19 @@
-import { must } from '../../base/assert.js';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import { hashText } from '../../base/hash.js';
-import { orderHeader } from '../devices/api/machine/report-order.js';
-import { outdatedHeader, receivedHeader } from '../../cluster/access/system-names.js';
-import { endsInTime, within } from '../../base/time/waiting.js';
-import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToString } from './machine/marks.js';
-import type { BridgeSendOptions } from './api.js';
-import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
-import type { Claim, SinkEvent } from '../../state/sinks/api.js';
-import { type RunningBridgeDeps, queueName, type Receipt } from './bridge-parts.js';
-import { Deliveries } from './deliveries.js';
-import { Echoes } from './echoes.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
-import { QueueWriter } from './queue-writer.js';
+import { must } from '../../base/assert.ts';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { hashText } from '../../base/hash.ts';
+import { orderHeader } from '../devices/api/machine/report-order.ts';
+import { outdatedHeader, receivedHeader } from '../../cluster/access/system-names.ts';
+import { endsInTime, within } from '../../base/time/waiting.ts';
+import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToString } from './machine/marks.ts';
+import type { BridgeSendOptions } from './api.ts';
+import type { BusEvent, BusSubscription } from '../../cluster/bus/api.ts';
+import type { Claim, SinkEvent } from '../../state/sinks/api.ts';
+import { type RunningBridgeDeps, queueName, type Receipt } from './bridge-parts.ts';
+import { Deliveries } from './deliveries.ts';
+import { Echoes } from './echoes.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { Forwards, keyOf, type Match, toEvent } from './forwards.ts';
+import { QueueWriter } from './queue-writer.ts';
 
 /**
  * How an event reached the bridge:

@@ -1,19 +1,19 @@
-import type { RuleFunctions } from '../../expression/api.js';
-import type { BridgeFile, BridgeSource } from './file/read-bridge.js';
-import { ClusterError } from '../../base/errors.js';
-import { selectsNodes } from '../../state/resources/api/open-document.js';
-import { streams } from '../../state/streams/feature.js';
-import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import type { FeatureHost, KindContext } from '../../host/feature.js';
-import { loadBridges } from './load-bridges.js';
-import { findSpelling } from '../../config/similar-names.js';
-import { NodeClock } from '../../io/nodejs/node-clock.js';
-import { bridgeResource, deliveryFields } from './options.js';
-import { findRetentionLoss } from '../../state/streams/api/retention-loss.js';
-import { fields } from '../../config/kinds.js';
-import { readDocument as readFields } from '../../config/read.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { findMissingCapability } from '../../host/capabilities.js';
+import type { RuleFunctions } from '../../expression/api.ts';
+import type { BridgeFile, BridgeSource } from './file/read-bridge.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { selectsNodes } from '../../state/resources/api/open-document.ts';
+import { streams } from '../../state/streams/feature.ts';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import type { FeatureHost, KindContext } from '../../host/feature.ts';
+import { loadBridges } from './load-bridges.ts';
+import { findSpelling } from '../../config/similar-names.ts';
+import { NodeClock } from '../../io/nodejs/node-clock.ts';
+import { bridgeResource, deliveryFields } from './options.ts';
+import { findRetentionLoss } from '../../state/streams/api/retention-loss.ts';
+import { fields } from '../../config/kinds.ts';
+import { readDocument as readFields } from '../../config/read.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { findMissingCapability } from '../../host/capabilities.ts';
 
 /**
  * Creates the resource kind `bridge`, which defines how a node checks, tests, starts and stops a bridge whose document
@@ -107,9 +107,9 @@ function checkReplication(host: FeatureHost, document: ResourceDocument, { queue
 }
 
 async function readWithoutNode(source: BridgeSource, functions: RuleFunctions): Promise<BridgeFile> {
-  const { readBridge } = await import('./file/read-bridge.js');
-  const { builtInConnectors } = await import('./built-in-connectors.js');
-  const { createFileTools } = await import('./file-tools.js');
+  const { readBridge } = await import('./file/read-bridge.ts');
+  const { builtInConnectors } = await import('./built-in-connectors.ts');
+  const { createFileTools } = await import('./file-tools.ts');
   return readBridge(
     source,
     new Map(Object.entries(builtInConnectors)),

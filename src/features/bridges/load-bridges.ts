@@ -1,9 +1,9 @@
-import type { FeatureHost, FeatureRef } from '../../host/feature.js';
-import { perNode } from '../../host/host-of.js';
-import { checkUsable } from '../../host/running-node.js';
-import type { Bridges } from './api.js';
-import type { BridgeEnd } from './api/bridge.js';
-import type { NodeBridges } from './node-bridges.js';
+import type { FeatureHost, FeatureRef } from '../../host/feature.ts';
+import { perNode } from '../../host/host-of.ts';
+import { checkUsable } from '../../host/running-node.ts';
+import type { Bridges } from './api.ts';
+import type { BridgeEnd } from './api/bridge.ts';
+import type { NodeBridges } from './node-bridges.ts';
 
 /** The bridges of a running node. */
 export interface RunningBridges {

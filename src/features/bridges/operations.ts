@@ -3,17 +3,17 @@
  * endpoint and a CLI command. `right` is the permission that it requires.
  */
 
-import { call } from '../../cluster/rpc/contract.js';
-import { fields } from '../../config/kinds.js';
-import { ClusterError } from '../../base/errors.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { required } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { eachPage, page } from '../../host/operations/paging.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
-import { test } from '../../state/resources/api/resource-changes.js';
-import type { BridgeInfo, BridgePage } from './api.js';
-import { bridgeToLine, bridgeToLines, testToLine } from './commands/bridge-lines.js';
+import { call } from '../../cluster/rpc/contract.ts';
+import { fields } from '../../config/kinds.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { defineCommand, defineGroup } from '../../host/commands/command.ts';
+import { required } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { eachPage, page } from '../../host/operations/paging.ts';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
+import { test } from '../../state/resources/api/resource-changes.ts';
+import type { BridgeInfo, BridgePage } from './api.ts';
+import { bridgeToLine, bridgeToLines, testToLine } from './commands/bridge-lines.ts';
 
 /** The error if no node offers the service. */
 const absent = { code: 'not-found', text: 'no node runs a bridge; add one with scalebus apply' } as const;
@@ -69,7 +69,7 @@ export const operations = [
     usage: 'bridge test <file>',
     summary: 'test the connection to each server of the bridges in a file, without writing anything',
     run: async ({ call: callMethod, print, readEnv: variable, timeoutMs }, { file }) => {
-      const { readResourceFiles } = await import('../../state/resources/api/resource-files.js');
+      const { readResourceFiles } = await import('../../state/resources/api/resource-files.ts');
       const sources = await readResourceFiles([file], variable('SCALEBUS_CODE_KEY'));
       const results = await callMethod(test, sources, { timeoutMs: Math.max(timeoutMs, 30_000) });
       for (const result of results) print(result, testToLine(result));

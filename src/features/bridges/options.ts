@@ -7,7 +7,7 @@
  * needed. `isOld` marks a deprecated field, `bare` sets the unit of a number that has none, and `single` accepts one
  * item in place of a list.
  */
-import type { Field, Group, Shape } from '../../config/field.js';
+import type { Field, Group, Shape } from '../../config/field.ts';
 import {
   boolean,
   choice,
@@ -20,17 +20,17 @@ import {
   list,
   map,
   size,
-} from '../../config/kinds.js';
-import { must } from '../../base/assert.js';
-import { retry } from '../../config/retry-field.js';
-import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { defaultQueueSize } from './api/queue-size.js';
+} from '../../config/kinds.ts';
+import { must } from '../../base/assert.ts';
+import { retry } from '../../config/retry-field.ts';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.ts';
+import { defaultQueueSize } from './api/queue-size.ts';
 import {
   connectorForwardFields,
   connectorFields,
   connectorSubscriptionFields,
   connectorFieldGroups,
-} from './connectors/options.js';
+} from './connectors/options.ts';
 import {
   anyString,
   bridgeSecret,
@@ -42,8 +42,8 @@ import {
   template,
   stringList,
   topicTemplate,
-} from './file/field-kinds.js';
-import { serverAddress } from './file/server-address.js';
+} from './file/field-kinds.ts';
+import { serverAddress } from './file/server-address.ts';
 
 const tlsFields = fields({
   /** The trusted CA certificates, in PEM format. @defaultValue the CAs built into Node.js */

@@ -1,36 +1,36 @@
-import type { CancelToken } from '../../base/cancel.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { Alarm } from '../../base/time/alarm.js';
-import { endsInTime, waitUntil, within } from '../../base/time/waiting.js';
-import { readRouteMark } from './machine/marks.js';
-import { updatePastForwards } from './machine/past-forwards.js';
-import { type Progress, progressToBytes, type SendProgress } from './machine/progress.js';
-import type { BridgePartInfo, BridgeState } from './api.js';
-import type { WaitingRetained, WantedRetained } from './api/bridge.js';
-import type { StreamEvent } from '../../state/streams/api.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import { endsInTime, waitUntil, within } from '../../base/time/waiting.ts';
+import { readRouteMark } from './machine/marks.ts';
+import { updatePastForwards } from './machine/past-forwards.ts';
+import { type Progress, progressToBytes, type SendProgress } from './machine/progress.ts';
+import type { BridgePartInfo, BridgeState } from './api.ts';
+import type { WaitingRetained, WantedRetained } from './api/bridge.ts';
+import type { StreamEvent } from '../../state/streams/api.ts';
 import {
   type RunningBridgeDeps,
   type FoundRetained,
   type QueueLeader,
   queueName,
   type QueueState,
-} from './bridge-parts.js';
-import { DeadLetters } from './dead-letters.js';
-import type { ConnectorStateOwner } from './connector-state.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { Receiver } from './receiver.js';
-import type { PartialLag } from '../../host/lags.js';
-import { findRetainedOfOthers } from './retained-of-others.js';
-import { Sender } from './sender.js';
-import { ServerLinks } from './server-links.js';
+} from './bridge-parts.ts';
+import { DeadLetters } from './dead-letters.ts';
+import type { ConnectorStateOwner } from './connector-state.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { Receiver } from './receiver.ts';
+import type { PartialLag } from '../../host/lags.ts';
+import { findRetainedOfOthers } from './retained-of-others.ts';
+import { Sender } from './sender.ts';
+import { ServerLinks } from './server-links.ts';
 import {
   type QueueView,
   findWaitingRetained,
   joinWaiting,
   firstUnfinishedOf,
   readRetained,
-} from './waiting-retained.js';
+} from './waiting-retained.ts';
 
 /** How far a queue has been sent. */
 export interface SentState {

@@ -1,8 +1,8 @@
-import { ClusterError, type ErrorCode, withoutCode } from '../../base/errors.js';
-import { isBadMessage } from '../../base/failures.js';
-import { retryWhile } from '../../base/time/retry.js';
-import type { AppendQueue, AppendResult, NewRecord } from '../../state/streams/api/engine.js';
-import type { RunningBridgeDeps } from './bridge-parts.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../base/errors.ts';
+import { isBadMessage } from '../../base/failures.ts';
+import { retryWhile } from '../../base/time/retry.ts';
+import type { AppendQueue, AppendResult, NewRecord } from '../../state/streams/api/engine.ts';
+import type { RunningBridgeDeps } from './bridge-parts.ts';
 
 type Results = readonly AppendResult[];
 

@@ -1,9 +1,9 @@
-import { CancelSource } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { within } from '../../base/time/waiting.js';
-import type { ReadDeviceHistory } from '../devices/api.js';
-import type { BridgeFile } from './file/read-bridge.js';
+import { CancelSource } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { within } from '../../base/time/waiting.ts';
+import type { ReadDeviceHistory } from '../devices/api.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
 
 /** Reads the reports of a device from the first of a bridge's servers that responds. */
 export async function* readHistory(

@@ -1,12 +1,12 @@
-import { markAsDerived, retainerHeader } from '../../cluster/access/system-names.js';
-import { metaHeader } from '../../cluster/rpc/context-meta.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError } from '../../base/errors.js';
-import { headersBytesMax, headersMax } from '../../base/limits.js';
-import { utf8Length } from '../../base/text.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import { sleep } from '../../base/time/waiting.js';
+import { markAsDerived, retainerHeader } from '../../cluster/access/system-names.ts';
+import { metaHeader } from '../../cluster/rpc/context-meta.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { headersBytesMax, headersMax } from '../../base/limits.ts';
+import { utf8Length } from '../../base/text.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import { sleep } from '../../base/time/waiting.ts';
 import {
   backHeader,
   backMark,
@@ -18,19 +18,19 @@ import {
   routeHeader,
   routeMarkToString,
   withoutHeaders,
-} from './machine/marks.js';
-import { joinFingerprints } from './machine/past-forwards.js';
-import { findRouteAfterEdit } from './machine/route-traits.js';
-import { valueBytesMax } from '../../io/storage/machine/record-writer.js';
-import type { ReceivedMessage } from './api/bridge.js';
-import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
-import type { Draft } from '../../cluster/bus/hooks.js';
-import type { DurablePublisher } from '../../state/sinks/api.js';
-import type { StreamEvent } from '../../state/streams/api.js';
-import type { RunningBridgeDeps } from './bridge-parts.js';
-import type { DeadLetters } from './dead-letters.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { mayEndOwnLoop, type Route } from './file/read-routes.js';
+} from './machine/marks.ts';
+import { joinFingerprints } from './machine/past-forwards.ts';
+import { findRouteAfterEdit } from './machine/route-traits.ts';
+import { valueBytesMax } from '../../io/storage/machine/record-writer.ts';
+import type { ReceivedMessage } from './api/bridge.ts';
+import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
+import type { Draft } from '../../cluster/bus/hooks.ts';
+import type { DurablePublisher } from '../../state/sinks/api.ts';
+import type { StreamEvent } from '../../state/streams/api.ts';
+import type { RunningBridgeDeps } from './bridge-parts.ts';
+import type { DeadLetters } from './dead-letters.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { mayEndOwnLoop, type Route } from './file/read-routes.ts';
 
 /**
  * Maximum number of messages that are published concurrently. It is small enough not to overflow the queue of a bus

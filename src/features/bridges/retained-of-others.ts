@@ -3,13 +3,13 @@
  * cluster still has newer ones for the same server in its queue, and would replace the newer local values. This file
  * finds those queued messages, so that the subscribing bridge can wait until they are sent.
  */
-import type { CancelToken } from '../../base/cancel.js';
-import { readField } from '../../base/errors.js';
-import { sleep } from '../../base/time/waiting.js';
-import type { WaitingRetained } from './api/bridge.js';
-import { type RunningBridgeDeps, type FoundRetained, type QueueState, queueName } from './bridge-parts.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { untilSent } from './waiting-retained.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { readField } from '../../base/errors.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import type { WaitingRetained } from './api/bridge.ts';
+import { type RunningBridgeDeps, type FoundRetained, type QueueState, queueName } from './bridge-parts.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { untilSent } from './waiting-retained.ts';
 
 /** A bridge that is about to subscribe to `filters` on the server that `serverId` identifies. */
 interface Requester {

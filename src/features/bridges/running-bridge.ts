@@ -1,16 +1,16 @@
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import { hashText } from '../../base/hash.js';
-import { LimitedLog } from '../../base/limited-log.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { Alarm } from '../../base/time/alarm.js';
-import { sleep } from '../../base/time/waiting.js';
-import { toOrigin } from './machine/marks.js';
-import { bytesToProgress, fitProgress, initialProgress, type Progress } from './machine/progress.js';
-import { type BridgeDeps, type RunningBridgeDeps, type QueueLeader, queueName } from './bridge-parts.js';
-import { createNodeCounters, type NodeReport } from './bridge-reports.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { Intake } from './intake.js';
-import { PartRunner } from './part-runner.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { hashText } from '../../base/hash.ts';
+import { LimitedLog } from '../../base/limited-log.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { toOrigin } from './machine/marks.ts';
+import { bytesToProgress, fitProgress, initialProgress, type Progress } from './machine/progress.ts';
+import { type BridgeDeps, type RunningBridgeDeps, type QueueLeader, queueName } from './bridge-parts.ts';
+import { createNodeCounters, type NodeReport } from './bridge-reports.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { Intake } from './intake.ts';
+import { PartRunner } from './part-runner.ts';
 
 /**
  * All nodes that run a bridge notice a missing queue at the same time. So that they do not all create it, each waits

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../base/errors.js';
-import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
-import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { BridgeFailure, BridgeMessage } from './api/bridge.ts';
+import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.ts';
 
 /** Opens a span for each traced message of a batch, and ends it when the server responds. */
 export async function traceBatch(

@@ -1,22 +1,22 @@
-import { must } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import { Alarm } from '../../base/time/alarm.js';
-import { retryWhile } from '../../base/time/retry.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { sleep } from '../../base/time/waiting.js';
-import { readRouteMark, routeHeader, routeMarkToString } from './machine/marks.js';
-import type { Progress } from './machine/progress.js';
-import { type DroppedMessage, SendWindow } from './machine/send-window.js';
-import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
-import type { BridgeDropReason } from './api/bridge-results.js';
-import type { StreamEvent } from '../../state/streams/api.js';
-import type { RunningBridgeDeps, QueueLeader, Receipt } from './bridge-parts.js';
-import type { DeadLetters } from './dead-letters.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { toHeapBytes } from '../../base/heap-bytes.js';
-import { findCodecQueue } from '../../io/codec/codec-queue.js';
-import { estimateRetainedBytes, Forwards, type Outgoing } from './forwards.js';
-import type { ServerLinks } from './server-links.js';
+import { must } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import { retryWhile } from '../../base/time/retry.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { readRouteMark, routeHeader, routeMarkToString } from './machine/marks.ts';
+import type { Progress } from './machine/progress.ts';
+import { type DroppedMessage, SendWindow } from './machine/send-window.ts';
+import type { BridgeFailure, BridgeMessage } from './api/bridge.ts';
+import type { BridgeDropReason } from './api/bridge-results.ts';
+import type { StreamEvent } from '../../state/streams/api.ts';
+import type { RunningBridgeDeps, QueueLeader, Receipt } from './bridge-parts.ts';
+import type { DeadLetters } from './dead-letters.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { toHeapBytes } from '../../base/heap-bytes.ts';
+import { findCodecQueue } from '../../io/codec/codec-queue.ts';
+import { estimateRetainedBytes, Forwards, type Outgoing } from './forwards.ts';
+import type { ServerLinks } from './server-links.ts';
 
 export interface SenderDeps extends RunningBridgeDeps {
   /** The queue, on the node that leads its stream. */

@@ -1,11 +1,11 @@
-import { must } from '../../base/assert.js';
-import { CancelSource, type CancelToken } from '../../base/cancel.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { LimitedLog } from '../../base/limited-log.js';
-import { Alarm } from '../../base/time/alarm.js';
-import { createSerializer, type Serializer } from '../../base/time/serializer.js';
-import { within } from '../../base/time/waiting.js';
-import { Failover, type FailoverEffects } from './machine/failover.js';
+import { must } from '../../base/assert.ts';
+import { CancelSource, type CancelToken } from '../../base/cancel.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { LimitedLog } from '../../base/limited-log.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import { createSerializer, type Serializer } from '../../base/time/serializer.ts';
+import { within } from '../../base/time/waiting.ts';
+import { Failover, type FailoverEffects } from './machine/failover.ts';
 import type {
   BridgeContext,
   BridgeFailure,
@@ -15,11 +15,11 @@ import type {
   ReceivedMessage,
   WaitingRetained,
   WantedRetained,
-} from './api/bridge.js';
-import type { RunningBridgeDeps } from './bridge-parts.js';
-import { StaleSessions } from './stale-sessions.js';
-import { traceBatch } from './send-spans.js';
-import type { BridgeFile } from './file/read-bridge.js';
+} from './api/bridge.ts';
+import type { RunningBridgeDeps } from './bridge-parts.ts';
+import { StaleSessions } from './stale-sessions.ts';
+import { traceBatch } from './send-spans.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
 
 /**
  * The part of a bridge (one queue with its connection) that uses the link. `origin` distinguishes the bridge from those

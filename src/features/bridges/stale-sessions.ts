@@ -1,8 +1,8 @@
-import { CancelSource, type CancelToken } from '../../base/cancel.js';
-import type { Serializer } from '../../base/time/serializer.js';
-import { waitFor, within } from '../../base/time/waiting.js';
-import type { RunningBridgeDeps } from './bridge-parts.js';
-import type { BridgeFile } from './file/read-bridge.js';
+import { CancelSource, type CancelToken } from '../../base/cancel.ts';
+import type { Serializer } from '../../base/time/serializer.ts';
+import { waitFor, within } from '../../base/time/waiting.ts';
+import type { RunningBridgeDeps } from './bridge-parts.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
 
 /**
  * Ends the session on the server with index `stale` while `active` is in use. Resolves with true if there was a

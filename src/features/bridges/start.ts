@@ -1,8 +1,8 @@
-import type { FeatureHost } from '../../host/feature.js';
-import { streams as streamsFeature } from '../../state/streams/feature.js';
-import type { RuleFunctions } from '../../expression/api.js';
-import { customConnectorsOf, type RunningBridges } from './load-bridges.js';
-import { NodeBridges } from './node-bridges.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import { streams as streamsFeature } from '../../state/streams/feature.ts';
+import type { RuleFunctions } from '../../expression/api.ts';
+import { customConnectorsOf, type RunningBridges } from './load-bridges.ts';
+import { NodeBridges } from './node-bridges.ts';
 
 /** Lets a node run bridges, and serve queries about all bridges of the cluster. */
 export async function start(

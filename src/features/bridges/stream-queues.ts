@@ -1,6 +1,6 @@
-import type { QueueLeader, Queues } from './bridge-parts.js';
-import { ClusterError } from '../../base/errors.js';
-import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
+import type { QueueLeader, Queues } from './bridge-parts.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { StreamEvent, StreamGap } from '../../state/streams/api.ts';
 import {
   type AppendResult,
   batchesToSlices,
@@ -10,7 +10,7 @@ import {
   LogSource,
   type NewRecord,
   type NodeStreams,
-} from '../../state/streams/api/engine.js';
+} from '../../state/streams/api/engine.ts';
 
 /**
  * Implements the queues of bridges on the streams of a node. A queue is a stream named `bridge.…` that holds outgoing

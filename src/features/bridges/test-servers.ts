@@ -1,13 +1,13 @@
-import { CancelSource } from '../../base/cancel.js';
-import { ClusterError } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
-import { within } from '../../base/time/waiting.js';
-import type { ServerTest } from '../../host/resource-kind.js';
-import type { BridgeInfo } from './api.js';
-import type { BridgeContext, BridgeServer } from './api/bridge.js';
-import type { BridgeDeps } from './bridge-parts.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import type { ServerEntry } from './file/read-servers.js';
+import { CancelSource } from '../../base/cancel.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { within } from '../../base/time/waiting.ts';
+import type { ServerTest } from '../../host/resource-kind.ts';
+import type { BridgeInfo } from './api.ts';
+import type { BridgeContext, BridgeServer } from './api/bridge.ts';
+import type { BridgeDeps } from './bridge-parts.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import type { ServerEntry } from './file/read-servers.ts';
 
 type Deps = Pick<BridgeDeps, 'clock' | 'logger' | 'random' | 'dial'>;
 

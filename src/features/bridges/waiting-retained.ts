@@ -3,16 +3,16 @@
  * the bridge's queue, and would replace the newer local values. This file finds those queued messages, and waits until
  * they are finished, which means delivered or dropped.
  */
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import { sleep } from '../../base/time/waiting.js';
-import { findCodecQueue } from '../../io/codec/codec-queue.js';
-import type { StreamEvent } from '../../state/streams/api.js';
-import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';
-import type { RunningBridgeDeps, FoundRetained, QueueLeader } from './bridge-parts.js';
-import type { BridgeFile } from './file/read-bridge.js';
-import { Forwards } from './forwards.js';
-import type { Progress, SendProgress } from './machine/progress.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { findCodecQueue } from '../../io/codec/codec-queue.ts';
+import type { StreamEvent } from '../../state/streams/api.ts';
+import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.ts';
+import type { RunningBridgeDeps, FoundRetained, QueueLeader } from './bridge-parts.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
+import { Forwards } from './forwards.ts';
+import type { Progress, SendProgress } from './machine/progress.ts';
 
 /**
  * One queue of a bridge, with its send progress. `past` has the earlier versions of the bridge's `forwards`, under

@@ -1,8 +1,8 @@
-import type { Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { onGrid } from '../../base/time/grid.js';
-import { registerCertificates, readValidities, type Validity } from '../../io/tls/used-certificates.js';
-import type { BridgeFile } from './file/read-bridge.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import { registerCertificates, readValidities, type Validity } from '../../io/tls/used-certificates.ts';
+import type { BridgeFile } from './file/read-bridge.ts';
 
 const periodMs = 60_000;
 

@@ -3,8 +3,8 @@
  * is one way to check a client, such as a password file or a function. Logins are tried in order, until one admits or
  * refuses the client.
  */
-import type { ConnectAttempt, DeviceRef } from '../devices/api/device.js';
-import type { LoginPass } from '../devices/api/login-pass.js';
+import type { ConnectAttempt, DeviceRef } from '../devices/api/device.ts';
+import type { LoginPass } from '../devices/api/login-pass.ts';
 
 /** The permissions of a broker's client. An omitted function allows everything. The functions MUST be fast. */
 export interface BrokerRights {

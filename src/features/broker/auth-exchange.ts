@@ -1,8 +1,8 @@
-import type { ReasonPacket } from '../../io/mqtt/machine/packets.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { writeReason } from '../../io/mqtt/machine/write-packet.js';
-import type { BrokerAuthStep } from './access.js';
-import type { Verdict } from './access/admitted.js';
+import type { ReasonPacket } from '../../io/mqtt/machine/packets.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import { writeReason } from '../../io/mqtt/machine/write-packet.ts';
+import type { BrokerAuthStep } from './access.ts';
+import type { Verdict } from './access/admitted.ts';
 
 /** The result of an exchange, with the final authentication data for the client. */
 type Outcome = Verdict & { readonly data?: Uint8Array };

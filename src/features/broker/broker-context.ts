@@ -1,23 +1,23 @@
-import type { SmallMap } from '../../base/collections/small-map.js';
-import type { Clock } from '../../base/clock.js';
-import type { LimitedLog } from '../../base/limited-log.js';
-import type { Latency } from '../../io/metrics/latency.js';
-import type { Message } from '../../io/mqtt/machine/message.js';
-import type { Properties } from '../../io/mqtt/machine/packets.js';
-import type { ClientGate } from './access/client-gate.js';
-import type { LoginQueue } from './admission/login-queue.js';
-import type { ResumableClient } from '../devices/api/device.js';
-import type { BrokerDevices } from './devices/device-view.js';
-import type { BrokerCounters } from './broker-counters.js';
-import type { ClientReports } from './client-reports.js';
-import type { ResolvedBrokerLimits } from './options.js';
-import type { OnOpened, OpenSessionRequest } from './broker-sessions.js';
-import type { SessionClient, SessionEntry } from './session-entry.js';
-import type { Subscription } from './machine/session.js';
-import type { Principal } from '../../cluster/access/principal.js';
-import type { Revocation } from '../../cluster/access/revocations.js';
-import type { Traffic } from './sys/sys-values.js';
-import type { UserQuotas } from './user-quotas.js';
+import type { SmallMap } from '../../base/collections/small-map.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { LimitedLog } from '../../base/limited-log.ts';
+import type { Latency } from '../../io/metrics/latency.ts';
+import type { Message } from '../../io/mqtt/machine/message.ts';
+import type { Properties } from '../../io/mqtt/machine/packets.ts';
+import type { ClientGate } from './access/client-gate.ts';
+import type { LoginQueue } from './admission/login-queue.ts';
+import type { ResumableClient } from '../devices/api/device.ts';
+import type { BrokerDevices } from './devices/device-view.ts';
+import type { BrokerCounters } from './broker-counters.ts';
+import type { ClientReports } from './client-reports.ts';
+import type { ResolvedBrokerLimits } from './options.ts';
+import type { OnOpened, OpenSessionRequest } from './broker-sessions.ts';
+import type { SessionClient, SessionEntry } from './session-entry.ts';
+import type { Subscription } from './machine/session.ts';
+import type { Principal } from '../../cluster/access/principal.ts';
+import type { Revocation } from '../../cluster/access/revocations.ts';
+import type { Traffic } from './sys/sys-values.ts';
+import type { UserQuotas } from './user-quotas.ts';
 
 /** The services and shared state of a node's MQTT broker that each client connection uses. */
 export interface BrokerContext {

@@ -1,5 +1,5 @@
-import { declareCounter, declareGauge, declareHistogram } from '../../io/metrics/declared-metric.js';
-import { acknowledgementBuckets } from '../devices/api/gateway-metrics.js';
+import { declareCounter, declareGauge, declareHistogram } from '../../io/metrics/declared-metric.ts';
+import { acknowledgementBuckets } from '../devices/api/gateway-metrics.ts';
 
 /** The metrics of the MQTT broker. */
 export const brokerMetrics = {

@@ -4,21 +4,21 @@
  * persistent sessions and retained messages (`BrokerCluster`). The components depend on each other in cycles, so many
  * callbacks here refer to one that is created further down.
  */
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { Logger } from '../../base/logger.js';
-import type { DurablePublisher } from '../../state/sinks/api.js';
-import { BrokerSessions } from './broker-sessions.js';
-import { BusRoutes } from './bus-routes.js';
-import { ClientEvents } from './client-events.js';
-import { BrokerCluster, type BrokerClusterDeps } from './cluster/broker-cluster.js';
-import { DirectTopics, type DirectTopicsDeps } from './cluster/direct-topics.js';
-import { MessageRoutes } from './cluster/message-routes.js';
-import { Resends } from './cluster/resends.js';
-import { RetainedCatchUp } from './cluster/retained-catch-up.js';
-import { RetainedReader } from './cluster/retained-reader.js';
-import { SharedRoutes } from './cluster/shared-routes.js';
-import { SysClientEvents } from './sys/sys-client-events.js';
-import { NoSubscriberCheck } from './no-subscriber-check.js';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { DurablePublisher } from '../../state/sinks/api.ts';
+import { BrokerSessions } from './broker-sessions.ts';
+import { BusRoutes } from './bus-routes.ts';
+import { ClientEvents } from './client-events.ts';
+import { BrokerCluster, type BrokerClusterDeps } from './cluster/broker-cluster.ts';
+import { DirectTopics, type DirectTopicsDeps } from './cluster/direct-topics.ts';
+import { MessageRoutes } from './cluster/message-routes.ts';
+import { Resends } from './cluster/resends.ts';
+import { RetainedCatchUp } from './cluster/retained-catch-up.ts';
+import { RetainedReader } from './cluster/retained-reader.ts';
+import { SharedRoutes } from './cluster/shared-routes.ts';
+import { SysClientEvents } from './sys/sys-client-events.ts';
+import { NoSubscriberCheck } from './no-subscriber-check.ts';
 
 /** The parts of a broker that route messages and manage sessions. */
 export interface BrokerParts {

@@ -1,16 +1,16 @@
-import { ChangedAccounts } from './access/changed-accounts.js';
-import type { Broker } from './broker.js';
-import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { read } from '../../config/read.js';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { HostNode } from '../../host/host-node.js';
-import { type Evacuate, evacuationsOf, requestDrainsOf } from '../../host/node-modules.js';
-import { addReadinessCheck } from '../../host/readiness.js';
-import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
-import { Evacuation } from './moving/evacuation.js';
-import { Rebalance } from './moving/rebalance.js';
-import { brokerContract, rebalanceInput } from './operations.js';
+import { ChangedAccounts } from './access/changed-accounts.ts';
+import type { Broker } from './broker.ts';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { read } from '../../config/read.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { type Evacuate, evacuationsOf, requestDrainsOf } from '../../host/node-modules.ts';
+import { addReadinessCheck } from '../../host/readiness.ts';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { Evacuation } from './moving/evacuation.ts';
+import { Rebalance } from './moving/rebalance.ts';
+import { brokerContract, rebalanceInput } from './operations.ts';
 
 /** The RPC service of a running broker. */
 export interface BrokerService {

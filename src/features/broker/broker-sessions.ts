@@ -5,15 +5,15 @@
  * receives _notices_ from it, such as a packet to send or an order to disconnect. The handshake of each client calls it
  * before CONNACK.
  */
-import { toMonotonicMs } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { WindowLimit } from '../../base/time/rate-limit.js';
-import { nextTurn, sleep } from '../../base/time/waiting.js';
-import type { Message } from '../../io/mqtt/machine/message.js';
-import type { WillFields } from '../../io/mqtt/machine/packets.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { RemoteSession } from './machine/remote-session.js';
-import type { ClientSession } from './machine/session.js';
+import { toMonotonicMs } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { WindowLimit } from '../../base/time/rate-limit.ts';
+import { nextTurn, sleep } from '../../base/time/waiting.ts';
+import type { Message } from '../../io/mqtt/machine/message.ts';
+import type { WillFields } from '../../io/mqtt/machine/packets.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import { RemoteSession } from './machine/remote-session.ts';
+import type { ClientSession } from './machine/session.ts';
 import {
   type SlotResponse,
   type ClientSummary,
@@ -22,13 +22,13 @@ import {
   type ConnectionRef,
   type OpenCommand,
   tentativeSuffix,
-} from './machine/slot/commands.js';
-import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
-import { messageToBytes } from './machine/slot/stored-message.js';
-import type { AuthorizerPermissions } from './access/authorizer-permissions.js';
-import { unslicedFiltersMax } from './bus-routes.js';
-import type { ConnectionNotice } from './cluster/broker-cluster.js';
-import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
+} from './machine/slot/commands.ts';
+import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.ts';
+import { messageToBytes } from './machine/slot/stored-message.ts';
+import type { AuthorizerPermissions } from './access/authorizer-permissions.ts';
+import { unslicedFiltersMax } from './bus-routes.ts';
+import type { ConnectionNotice } from './cluster/broker-cluster.ts';
+import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.ts';
 
 /** The session that a client requests in CONNECT. */
 export interface OpenSessionRequest extends Pick<ConnectionRecord, 'user' | 'remote' | 'level' | 'receiveMax'> {

@@ -2,13 +2,13 @@
  * Validates the options of an MQTT broker, and decides for each of its listeners who may connect. A _listener_ is one
  * address on which the broker accepts clients. A _login_ is one authentication method, such as a password file or JWT.
  */
-import { ClusterError } from '../../base/errors.js';
-import { optionError, withoutUndefined } from '../../base/option-checks.js';
-import type { Resolved } from '../../config/field.js';
-import { read } from '../../config/read.js';
-import { isExposed, listenerToUrl, type ResolvedListener, resolveListener } from './listener-options.js';
-import type { ResolvedLogin } from './logins/login-options.js';
-import { mqttBrokerFields, type MqttBrokerOptions, type mqttListenerFields } from './options.js';
+import { ClusterError } from '../../base/errors.ts';
+import { optionError, withoutUndefined } from '../../base/option-checks.ts';
+import type { Resolved } from '../../config/field.ts';
+import { read } from '../../config/read.ts';
+import { isExposed, listenerToUrl, type ResolvedListener, resolveListener } from './listener-options.ts';
+import type { ResolvedLogin } from './logins/login-options.ts';
+import { mqttBrokerFields, type MqttBrokerOptions, type mqttListenerFields } from './options.ts';
 
 type Options = Resolved<typeof mqttBrokerFields>;
 type ListenerAccessOptions = Pick<

@@ -6,15 +6,15 @@
  * acknowledged; only a node with replication waits for sinks (`durablePublisher`). An `Outcome` is the MQTT reason code
  * for the acknowledgement, or a promise of it. `codes.busy` makes the client resend.
  */
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError } from '../../base/errors.js';
-import { countSteps, type Sliced, SliceQueue } from '../../base/time/slices.js';
-import type { Message } from '../../io/mqtt/machine/message.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { type Period, Router } from './machine/router.js';
-import type { ClientSession, Subscription } from './machine/session.js';
-import { findRecipient, findTopicError } from '../../io/mqtt/machine/topic-filter.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { countSteps, type Sliced, SliceQueue } from '../../base/time/slices.ts';
+import type { Message } from '../../io/mqtt/machine/message.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import { type Period, Router } from './machine/router.ts';
+import type { ClientSession, Subscription } from './machine/session.ts';
+import { findRecipient, findTopicError } from '../../io/mqtt/machine/topic-filter.ts';
 import type {
   BusApi,
   BusEvent,
@@ -23,15 +23,15 @@ import type {
   ConfirmReport,
   PublishOptions,
   Receipt,
-} from '../../cluster/bus/api.js';
-import { awaitedHandler, type SinkOptions } from '../../cluster/bus/bypass.js';
-import type { DurablePublisher, KeepOutcome } from '../../state/sinks/api.js';
-import type { ClientReports } from './client-reports.js';
-import type { Outcome } from './cluster/outcome.js';
-import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.js';
-import { ClientFilterSubscription } from './interest.js';
-import { type ConversionResult, WaitingEvents, withoutQueue } from './waiting-events.js';
-import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
+} from '../../cluster/bus/api.ts';
+import { awaitedHandler, type SinkOptions } from '../../cluster/bus/bypass.ts';
+import type { DurablePublisher, KeepOutcome } from '../../state/sinks/api.ts';
+import type { ClientReports } from './client-reports.ts';
+import type { Outcome } from './cluster/outcome.ts';
+import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.ts';
+import { ClientFilterSubscription } from './interest.ts';
+import { type ConversionResult, WaitingEvents, withoutQueue } from './waiting-events.ts';
+import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.ts';
 
 export interface BusRoutesDeps {
   readonly bus: BusApi;

@@ -4,18 +4,18 @@
  * _admission_, which admits or refuses the client and may include functions that decide its permissions. `ClientGate`
  * runs every login through this file.
  */
-import { errorText, readField } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { ConnectAttempt } from '../devices/api/device.js';
+import { errorText, readField } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { ConnectAttempt } from '../devices/api/device.ts';
 import {
   type BrokerAdmission,
   type BrokerAuthExchange,
   type BrokerAuthStep,
   type BrokerGrant,
   nextLogin,
-} from './access.js';
-import type { Admitted, Login, LoginResult } from './access/admitted.js';
-import { Principal } from '../../cluster/access/principal.js';
+} from './access.ts';
+import type { Admitted, Login, LoginResult } from './access/admitted.ts';
+import { Principal } from '../../cluster/access/principal.ts';
 
 /** The refusal of a client whose login has thrown, or has returned an invalid result. */
 export class LoginFailure {

@@ -3,13 +3,13 @@
  * `retainAvailable`), and decides whether a client's permissions allow its will. A `Principal` is the authenticated
  * client with its permissions.
  */
-import type { Principal } from '../../cluster/access/principal.js';
-import { isBridgeStateTopic } from '../../cluster/access/system-names.js';
-import type { MessageFields } from '../../io/mqtt/machine/message.js';
-import type { Properties, WillFields } from '../../io/mqtt/machine/packets.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import type { ClientReports } from './client-reports.js';
-import type { ResolvedBrokerLimits } from './options.js';
+import type { Principal } from '../../cluster/access/principal.ts';
+import { isBridgeStateTopic } from '../../cluster/access/system-names.ts';
+import type { MessageFields } from '../../io/mqtt/machine/message.ts';
+import type { Properties, WillFields } from '../../io/mqtt/machine/packets.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import type { ClientReports } from './client-reports.ts';
+import type { ResolvedBrokerLimits } from './options.ts';
 
 /** The MQTT features that a broker can disable. */
 type Capabilities = Pick<ResolvedBrokerLimits, 'qosMax' | 'retainAvailable'>;

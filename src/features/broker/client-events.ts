@@ -1,10 +1,10 @@
-import type { LimitedLog } from '../../base/limited-log.js';
-import { topicLengthMax } from '../../base/limits.js';
-import { topicSegment } from '../../base/topic.js';
-import type { ConnectionRecord } from './machine/slot/records.js';
-import { offlineMsMax } from './cluster/offline-events.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import { busRootOf, findTenant, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
+import type { LimitedLog } from '../../base/limited-log.ts';
+import { topicLengthMax } from '../../base/limits.ts';
+import { topicSegment } from '../../base/topic.ts';
+import type { ConnectionRecord } from './machine/slot/records.ts';
+import { offlineMsMax } from './cluster/offline-events.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import { busRootOf, findTenant, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
 
 type ClientFields = Readonly<Record<string, unknown>>;
 

@@ -7,41 +7,41 @@
  * a client that _hangs up_ closes its connection while it has one. A `Holding` charges the connection's resources to
  * the quotas of its user.
  */
-import { type ConnectPacket, type MqttLevel, noProperties, type Properties } from '../../io/mqtt/machine/packets.js';
-import { type ConnectResult, readConnect } from '../../io/mqtt/machine/read-connect.js';
-import { matchesPayloadFormat, readPacket } from '../../io/mqtt/machine/read-packet.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
-import type { ConnectAttempt } from '../devices/api/device.js';
-import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
-import type { Admitted, Verdict } from './access/admitted.js';
-import type { AuthorizerPermissions } from './access/authorizer-permissions.js';
-import { BufferingConnection } from './access/buffering-connection.js';
-import { MessageThrottle } from './access/message-throttle.js';
-import type { PendingLogin } from './admission/login-queue.js';
-import { AuthExchange } from './auth-exchange.js';
-import { BrokerClient } from './broker-client.js';
-import type { BrokerContext } from './broker-context.js';
-import { findWillError, judgeWill } from './capabilities.js';
-import { connackProperties, findConnectError, findTerms } from './client-terms.js';
-import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
-import { refuseClient } from './gateway/mqtt-reasons.js';
+import { type ConnectPacket, type MqttLevel, noProperties, type Properties } from '../../io/mqtt/machine/packets.ts';
+import { type ConnectResult, readConnect } from '../../io/mqtt/machine/read-connect.ts';
+import { matchesPayloadFormat, readPacket } from '../../io/mqtt/machine/read-packet.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import { writeConnack } from '../../io/mqtt/machine/write-packet.ts';
+import type { ConnectAttempt } from '../devices/api/device.ts';
+import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.ts';
+import type { Admitted, Verdict } from './access/admitted.ts';
+import type { AuthorizerPermissions } from './access/authorizer-permissions.ts';
+import { BufferingConnection } from './access/buffering-connection.ts';
+import { MessageThrottle } from './access/message-throttle.ts';
+import type { PendingLogin } from './admission/login-queue.ts';
+import { AuthExchange } from './auth-exchange.ts';
+import { BrokerClient } from './broker-client.ts';
+import type { BrokerContext } from './broker-context.ts';
+import { findWillError, judgeWill } from './capabilities.ts';
+import { connackProperties, findConnectError, findTerms } from './client-terms.ts';
+import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.ts';
+import { refuseClient } from './gateway/mqtt-reasons.ts';
 import {
   findConnectCost,
   type PackedUserProperties,
   packWillProperties,
   unpackWill,
   withoutUserProperties,
-} from './compact-connect.js';
-import type { SessionEntry } from './session-entry.js';
-import { findPacketFiltersMax } from './subscription-requests.js';
-import type { Subjects } from '../../cluster/access/grants.js';
-import type { Principal } from '../../cluster/access/principal.js';
-import type { Holding } from '../../cluster/access/usage.js';
-import { findTenant, toClusterName, toOwnName } from '../../base/tenant-names.js';
-import { Pending } from '../../base/pending.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import { TopicMount } from './topic-mount.js';
+} from './compact-connect.ts';
+import type { SessionEntry } from './session-entry.ts';
+import { findPacketFiltersMax } from './subscription-requests.ts';
+import type { Subjects } from '../../cluster/access/grants.ts';
+import type { Principal } from '../../cluster/access/principal.ts';
+import type { Holding } from '../../cluster/access/usage.ts';
+import { findTenant, toClusterName, toOwnName } from '../../base/tenant-names.ts';
+import { Pending } from '../../base/pending.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import { TopicMount } from './topic-mount.ts';
 
 /**
  * Closed connections that still have a backlog, by user and client id. A reconnecting client waits for its entry here,

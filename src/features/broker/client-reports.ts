@@ -1,11 +1,11 @@
-import type { Clock } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { expectedAtStop } from '../../base/expected-at-stop.js';
-import { LimitedLog } from '../../base/limited-log.js';
-import type { Logger } from '../../base/logger.js';
-import type { BrokerCounters } from './broker-counters.js';
-import type { DropReason } from './machine/session.js';
-import type { ClientReport } from './machine/slot/commands.js';
+import type { Clock } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { expectedAtStop } from '../../base/expected-at-stop.ts';
+import { LimitedLog } from '../../base/limited-log.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { BrokerCounters } from './broker-counters.ts';
+import type { DropReason } from './machine/session.ts';
+import type { ClientReport } from './machine/slot/commands.ts';
 
 export interface ClientReportsDeps {
   readonly clock: Pick<Clock, 'now' | 'wallMs'>;

@@ -3,14 +3,14 @@
  * server's options. It also builds the CONNACK properties that announce them, and the packets whose contents depend on
  * them. The broker and the MQTT gateway both use it. Section numbers refer to the MQTT specification.
  */
-import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine/packets.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { findReasonString } from '../../io/mqtt/machine/reason-strings.js';
-import { findTopicError } from '../../io/mqtt/machine/topic-filter.js';
-import { capabilitiesToProperties } from './capabilities.js';
-import type { ResolvedBrokerLimits } from './options.js';
-import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
-import { variableIntegerLength, writeReason } from '../../io/mqtt/machine/write-packet.js';
+import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine/packets.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import { findReasonString } from '../../io/mqtt/machine/reason-strings.ts';
+import { findTopicError } from '../../io/mqtt/machine/topic-filter.ts';
+import { capabilitiesToProperties } from './capabilities.ts';
+import type { ResolvedBrokerLimits } from './options.ts';
+import { findBusTopic } from '../../io/mqtt/machine/topic-map.ts';
+import { variableIntegerLength, writeReason } from '../../io/mqtt/machine/write-packet.ts';
 
 /** The negotiated parameters of one connection. */
 export interface ClientTerms {

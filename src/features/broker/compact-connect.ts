@@ -1,9 +1,9 @@
 /** Reduces the memory of the CONNECT packet that a client retains for the lifetime of its connection. */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { findPropertiesCost, findTextCost } from '../../cluster/access/machine/quotas.js';
-import type { ConnectPacket, Properties, WillFields } from '../../io/mqtt/machine/packets.js';
-import { readProperties } from '../../io/mqtt/machine/read-properties.js';
-import { writeProperties } from '../../io/mqtt/machine/write-packet.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { findPropertiesCost, findTextCost } from '../../cluster/access/machine/quotas.ts';
+import type { ConnectPacket, Properties, WillFields } from '../../io/mqtt/machine/packets.ts';
+import { readProperties } from '../../io/mqtt/machine/read-properties.ts';
+import { writeProperties } from '../../io/mqtt/machine/write-packet.ts';
 
 /**
  * The user properties of a will in encoded form. As objects they would take up to twenty times the memory, and on the

@@ -1,10 +1,10 @@
-import { defineFeature, extend } from '../../host/feature.js';
-import { tenantParts } from '../../host/tenant-part.js';
-import { placement } from '../../state/placement/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { resources } from '../../state/resources/feature.js';
-import { sinks } from '../../state/sinks/feature.js';
-import { devices } from '../devices/feature.js';
+import { defineFeature, extend } from '../../host/feature.ts';
+import { tenantParts } from '../../host/tenant-part.ts';
+import { placement } from '../../state/placement/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { resources } from '../../state/resources/feature.ts';
+import { sinks } from '../../state/sinks/feature.ts';
+import { devices } from '../devices/feature.ts';
 
 /**
  * Declares the MQTT broker feature, which also includes the MQTT gateway: a small listener only for devices, which
@@ -14,8 +14,8 @@ import { devices } from '../devices/feature.js';
 export const broker = defineFeature({
   name: 'broker',
   uses: [placement, registry, resources, sinks, devices],
-  kinds: () => import('./kinds.js'),
-  documents: () => import('./kinds.js'),
-  operations: () => import('./operations.js'),
-  extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
+  kinds: () => import('./kinds.ts'),
+  documents: () => import('./kinds.ts'),
+  operations: () => import('./operations.ts'),
+  extensions: [extend(tenantParts, () => import('./tenant-part.ts'))],
 });

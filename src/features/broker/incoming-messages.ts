@@ -9,31 +9,31 @@
  * A packet handler returns `more` to continue reading, `wait` to pause until `proceed`, or `stop` if the connection has
  * ended.
  */
-import { emptyBytes } from '../../base/bytes.js';
-import { after, type CancelTimer, type MonotonicMs } from '../../base/clock.js';
-import { atGridBefore } from '../../base/time/grid.js';
-import type { Timing } from '../../io/metrics/latency.js';
-import { Message } from '../../io/mqtt/machine/message.js';
-import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.js';
-import { matchesPayloadFormat, readPublishStart } from '../../io/mqtt/machine/read-packet.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import type { ClientSession, Subscription } from './machine/session.js';
-import { findRetainer } from './machine/slot/retained-charges.js';
-import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.js';
-import { findTopicError } from '../../io/mqtt/machine/topic-filter.js';
-import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
-import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
-import type { Principal } from '../../cluster/access/principal.js';
-import type { BrokerContext } from './broker-context.js';
-import { type ClientTerms, withReason } from './client-terms.js';
-import { findCapabilityError } from './capabilities.js';
-import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
-import type { Outcome } from './cluster/outcome.js';
-import type { SessionEntry } from './session-entry.js';
-import type { DeviceView } from './devices/device-view.js';
-import type { MessageOutcome } from '../devices/api/device.js';
-import { findReasonString } from '../../io/mqtt/machine/reason-strings.js';
-import type { Holding } from '../../cluster/access/usage.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after, type CancelTimer, type MonotonicMs } from '../../base/clock.ts';
+import { atGridBefore } from '../../base/time/grid.ts';
+import type { Timing } from '../../io/metrics/latency.ts';
+import { Message } from '../../io/mqtt/machine/message.ts';
+import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.ts';
+import { matchesPayloadFormat, readPublishStart } from '../../io/mqtt/machine/read-packet.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import type { ClientSession, Subscription } from './machine/session.ts';
+import { findRetainer } from './machine/slot/retained-charges.ts';
+import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.ts';
+import { findTopicError } from '../../io/mqtt/machine/topic-filter.ts';
+import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.ts';
+import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.ts';
+import type { Principal } from '../../cluster/access/principal.ts';
+import type { BrokerContext } from './broker-context.ts';
+import { type ClientTerms, withReason } from './client-terms.ts';
+import { findCapabilityError } from './capabilities.ts';
+import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.ts';
+import type { Outcome } from './cluster/outcome.ts';
+import type { SessionEntry } from './session-entry.ts';
+import type { DeviceView } from './devices/device-view.ts';
+import type { MessageOutcome } from '../devices/api/device.ts';
+import { findReasonString } from '../../io/mqtt/machine/reason-strings.ts';
+import type { Holding } from '../../cluster/access/usage.ts';
 
 /** The state that a `BrokerClient` shares with its `IncomingMessages` and `SubscriptionRequests`. */
 export interface ClientPartDeps {

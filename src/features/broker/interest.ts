@@ -1,9 +1,9 @@
-import type { BusApi, BusSubscription, EventHandler, RequestedPatterns } from '../../cluster/bus/api.js';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { topicLengthMax } from '../../base/limits.js';
-import { atGrid } from '../../base/time/grid.js';
-import { withoutQueue } from './waiting-events.js';
-import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
+import type { BusApi, BusSubscription, EventHandler, RequestedPatterns } from '../../cluster/bus/api.ts';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { topicLengthMax } from '../../base/limits.ts';
+import { atGrid } from '../../base/time/grid.ts';
+import { withoutQueue } from './waiting-events.ts';
+import { filterToPattern } from '../../io/mqtt/machine/topic-map.ts';
 
 /**
  * Makes the bus deliver to this node the messages that its MQTT clients have subscribed to. `BusRoutes` adds and

@@ -1,10 +1,10 @@
 import { resolve } from 'node:path';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
-import { findIpRange, type IpRange } from '../../base/ip-range.js';
-import { optionError } from '../../base/option-checks.js';
-import { clientCertificates, type ServerTls } from '../../io/tls/tls-options.js';
-import type { Resolved } from '../../config/field.js';
-import type { mqttListenerFields } from './options.js';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.ts';
+import { findIpRange, type IpRange } from '../../base/ip-range.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { clientCertificates, type ServerTls } from '../../io/tls/tls-options.ts';
+import type { Resolved } from '../../config/field.ts';
+import type { mqttListenerFields } from './options.ts';
 
 /** The certificates of a listener. */
 export interface MqttTls extends ServerTls {}

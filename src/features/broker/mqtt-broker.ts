@@ -1,18 +1,18 @@
-import type { DenyRule, DenyTarget } from './access/deny-list.js';
-import { type BrokerCounters, createBrokerCounters } from './broker-counters.js';
-import { addressToText } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import { type BrokerSettings, resolveBrokerSettings } from './broker-settings.js';
-import type { MqttBrokerOptions } from './options.js';
-import type { OpenBroker } from './open-broker.js';
-import type { DenyReport } from './admin-rows.js';
-import type { HostNode } from '../../host/host-node.js';
-import { loadDevices } from '../devices/api/directory.js';
-import { checkRunning } from '../../host/running-node.js';
-import { UndoStack } from '../../base/collections/undo-stack.js';
-import { placementOf } from '../../state/placement/feature.js';
-import { onClientsRefused } from '../../state/sinks/api/missing-replication.js';
-import { toBuiltInNode } from '../../host/host-of.js';
+import type { DenyRule, DenyTarget } from './access/deny-list.ts';
+import { type BrokerCounters, createBrokerCounters } from './broker-counters.ts';
+import { addressToText } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { type BrokerSettings, resolveBrokerSettings } from './broker-settings.ts';
+import type { MqttBrokerOptions } from './options.ts';
+import type { OpenBroker } from './open-broker.ts';
+import type { DenyReport } from './admin-rows.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { loadDevices } from '../devices/api/directory.ts';
+import { checkRunning } from '../../host/running-node.ts';
+import { UndoStack } from '../../base/collections/undo-stack.ts';
+import { placementOf } from '../../state/placement/feature.ts';
+import { onClientsRefused } from '../../state/sinks/api/missing-replication.ts';
+import { toBuiltInNode } from '../../host/host-of.ts';
 
 /** The MQTT broker of one node. */
 export interface MqttBroker {
@@ -130,7 +130,7 @@ class BrokerOnNode implements MqttBroker {
     try {
       await node.startup.whenReady();
       // Imported lazily, so that only nodes with a broker load its modules.
-      const { openBroker } = await import('./open-broker.js');
+      const { openBroker } = await import('./open-broker.ts');
       // `stop` may have been called during the import.
       if (this.#stopping !== undefined) return;
       // A node may turn out to be unfit to serve clients, for example if it runs without replication and joins a

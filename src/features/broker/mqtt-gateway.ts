@@ -3,25 +3,25 @@
  * their messages into events and sends them commands. Unlike the broker, it stores no sessions or retained messages,
  * and does not route messages between clients.
  */
-import { type Address, findAddress } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import { resolveMqttOptions } from './gateway/mqtt-options.js';
-import type { HostNode } from '../../host/host-node.js';
-import { type CreateComponent, GatewayOnNode, type NodeGateway } from '../devices/api/gateway.js';
-import { checkRunning } from '../../host/running-node.js';
-import type { Resolved } from '../../config/field.js';
-import { read } from '../../config/read.js';
-import { mqttGatewayFields, type mqttGatewayLimits, type MqttGatewayOptions } from './options.js';
-import { guessesOf } from '../../host/node-guesses.js';
-import { showDeviceListener } from '../devices/api/device-listeners.js';
-import { toListenerLogin } from './devices/shown-listeners.js';
-import { limitGuesses } from '../devices/api/limit-guesses.js';
-import { openDeviceLogin } from '../devices/api/provisioning.js';
-import { findRemoteIp, isInRange } from '../../base/ip-range.js';
-import type { HostParts } from '../../host/host-parts.js';
-import type { Connections } from '../../io/transport/connections.js';
-import { proxiesToRanges } from '../../io/transport/proxies-field.js';
-import { createProxyLayer } from '../../io/transport/proxy-layer.js';
+import { type Address, findAddress } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { resolveMqttOptions } from './gateway/mqtt-options.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { type CreateComponent, GatewayOnNode, type NodeGateway } from '../devices/api/gateway.ts';
+import { checkRunning } from '../../host/running-node.ts';
+import type { Resolved } from '../../config/field.ts';
+import { read } from '../../config/read.ts';
+import { mqttGatewayFields, type mqttGatewayLimits, type MqttGatewayOptions } from './options.ts';
+import { guessesOf } from '../../host/node-guesses.ts';
+import { showDeviceListener } from '../devices/api/device-listeners.ts';
+import { toListenerLogin } from './devices/shown-listeners.ts';
+import { limitGuesses } from '../devices/api/limit-guesses.ts';
+import { openDeviceLogin } from '../devices/api/provisioning.ts';
+import { findRemoteIp, isInRange } from '../../base/ip-range.ts';
+import type { HostParts } from '../../host/host-parts.ts';
+import type { Connections } from '../../io/transport/connections.ts';
+import { proxiesToRanges } from '../../io/transport/proxies-field.ts';
+import { createProxyLayer } from '../../io/transport/proxy-layer.ts';
 
 /** The gateway for the MQTT devices of one node. */
 export type MqttGateway = NodeGateway;
@@ -39,7 +39,7 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
         ? parts.deviceConnections
         : await createProxyListener(parts, proxyProtocol, gatewayOptions);
     // The MQTT parser is loaded only by nodes with MQTT devices.
-    const { GatewayServer } = await import('./gateway/gateway-server.js');
+    const { GatewayServer } = await import('./gateway/gateway-server.ts');
     const checkLogin = gatewayOptions.authenticate && openDeviceLogin(node, gatewayOptions.authenticate);
     // Limit the rate of failed logins, so that passwords cannot be guessed.
     const rateLimitedLogin = checkLogin && { authenticate: limitGuesses(guessesOf(node), 'mqtt', checkLogin) };
@@ -67,7 +67,7 @@ async function createProxyListener(
   proxies: readonly string[],
   { connectTimeoutMs, connectingMax }: Resolved<typeof mqttGatewayLimits>,
 ): Promise<Pick<Connections, 'listen'>> {
-  const { LayeredListener } = await import('../../io/transport/layered-listener.js');
+  const { LayeredListener } = await import('../../io/transport/layered-listener.ts');
   const ranges = proxiesToRanges(proxies);
   const layers = [createProxyLayer((remote) => ranges.some((range) => isInRange(findRemoteIp(remote), range)))];
   // Allow for `connectingMax` connections in the CONNECT phase, and the four times as many that can queue for it.

@@ -1,9 +1,9 @@
-import type { BusAudience } from '../../cluster/bus/api.js';
-import type { Clock } from '../../base/clock.js';
-import type { Message } from '../../io/mqtt/machine/message.js';
-import type { DurablePublisher } from '../../state/sinks/api.js';
-import type { BusRoutes } from './bus-routes.js';
-import type { BrokerCluster } from './cluster/broker-cluster.js';
+import type { BusAudience } from '../../cluster/bus/api.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Message } from '../../io/mqtt/machine/message.ts';
+import type { DurablePublisher } from '../../state/sinks/api.ts';
+import type { BusRoutes } from './bus-routes.ts';
+import type { BrokerCluster } from './cluster/broker-cluster.ts';
 
 /** A connection's cached result for the topic of its last message. */
 export interface LastTopic {

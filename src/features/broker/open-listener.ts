@@ -1,23 +1,23 @@
 import { lstat, unlink } from 'node:fs/promises';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
-import { readField } from '../../base/errors.js';
-import { findRemoteIp, isInRange } from '../../base/ip-range.js';
-import { MqttServer } from './gateway/mqtt-server.js';
-import type { Connections } from '../../io/transport/connections.js';
-import type { PacketOwner } from '../../io/mqtt/packet-owner.js';
-import { type Layer, LayeredListener } from '../../io/transport/layered-listener.js';
-import { createProxyLayer } from '../../io/transport/proxy-layer.js';
-import { TlsLayer } from '../../io/transport/tls-layer.js';
-import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import type { HostParts } from '../../host/host-parts.js';
-import { createAdmissionLayer } from './admission/admission-layer.js';
-import type { LoginQueue } from './admission/login-queue.js';
-import type { BrokerListener, BrokerSettings } from './broker-settings.js';
-import { listenerToUrl, type MqttTls } from './listener-options.js';
-import type { WatchedFiles } from '../../io/nodejs/watched-files.js';
-import { watchCertificates } from '../../io/tls/certificates.js';
-import { clientCertificates } from '../../io/tls/tls-options.js';
-import { networkMetrics } from '../devices/api/gateway-metrics.js';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.ts';
+import { readField } from '../../base/errors.ts';
+import { findRemoteIp, isInRange } from '../../base/ip-range.ts';
+import { MqttServer } from './gateway/mqtt-server.ts';
+import type { Connections } from '../../io/transport/connections.ts';
+import type { PacketOwner } from '../../io/mqtt/packet-owner.ts';
+import { type Layer, LayeredListener } from '../../io/transport/layered-listener.ts';
+import { createProxyLayer } from '../../io/transport/proxy-layer.ts';
+import { TlsLayer } from '../../io/transport/tls-layer.ts';
+import { CounterMetrics } from '../../io/metrics/counter-metrics.ts';
+import type { HostParts } from '../../host/host-parts.ts';
+import { createAdmissionLayer } from './admission/admission-layer.ts';
+import type { LoginQueue } from './admission/login-queue.ts';
+import type { BrokerListener, BrokerSettings } from './broker-settings.ts';
+import { listenerToUrl, type MqttTls } from './listener-options.ts';
+import type { WatchedFiles } from '../../io/nodejs/watched-files.ts';
+import { watchCertificates } from '../../io/tls/certificates.ts';
+import { clientCertificates } from '../../io/tls/tls-options.ts';
+import { networkMetrics } from '../devices/api/gateway-metrics.ts';
 
 export interface ListenerDeps {
   readonly parts: HostParts;
@@ -112,7 +112,7 @@ async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promi
     layers.push(admission, await createTlsLayer(tls, deps));
   }
   if (!scheme.startsWith('ws')) return layers;
-  const { createWebSocketLayer } = await import('../../io/transport/websocket-layer.js');
+  const { createWebSocketLayer } = await import('../../io/transport/websocket-layer.ts');
   // Any web page that the user opens can reach a loopback address, so a local-only listener accepts only local origins
   // by default.
   const allowsOrigin = (origin: string): boolean =>

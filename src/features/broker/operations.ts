@@ -10,16 +10,16 @@
  * Operations with the permission `members` are calls between brokers. The handlers are in `broker-service.ts` and
  * `shared-deny-list.ts`.
  */
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
-import { call, stream } from '../../cluster/rpc/contract.js';
-import { textToTime, timeFromNow } from '../../base/date-text.js';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { follow } from '../../host/operations/call-nodes.js';
-import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
-import { duration, fields, having } from '../../config/kinds.js';
-import { byMethod, findMissingCapability } from '../../host/capabilities.js';
-import { defineCommand, defineGroup, type CommandRuntime } from '../../host/commands/command.js';
+import type { ServiceInstance } from '../../cluster/rpc/api.ts';
+import { call, stream } from '../../cluster/rpc/contract.ts';
+import { textToTime, timeFromNow } from '../../base/date-text.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { follow } from '../../host/operations/call-nodes.ts';
+import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.ts';
+import { duration, fields, having } from '../../config/kinds.ts';
+import { byMethod, findMissingCapability } from '../../host/capabilities.ts';
+import { defineCommand, defineGroup, type CommandRuntime } from '../../host/commands/command.ts';
 import {
   anyText,
   flag,
@@ -28,13 +28,13 @@ import {
   toggle,
   unchecked,
   nonNegativeInteger,
-} from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { page, takeRows } from '../../host/operations/paging.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
-import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
-import type { ChangedAccount } from './access/changed-accounts.js';
-import type { DenyRecord, DenyRule, DenyTarget } from './access/deny-list.js';
+} from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { page, takeRows } from '../../host/operations/paging.ts';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
+import { findBusTopic } from '../../io/mqtt/machine/topic-map.ts';
+import type { ChangedAccount } from './access/changed-accounts.ts';
+import type { DenyRecord, DenyRule, DenyTarget } from './access/deny-list.ts';
 import type {
   BrokerLoad,
   DenyReport,
@@ -43,21 +43,21 @@ import type {
   RebalanceRequest,
   ShownClient,
   ShownRetained,
-} from './admin-rows.js';
+} from './admin-rows.ts';
 import {
   clientToLine,
   clientToLines,
   denyRuleToLine,
   rebalanceToLines,
   retainedToLine,
-} from './commands/client-lines.js';
+} from './commands/client-lines.ts';
 import {
   clientsOfTenant,
   kickOfTenant,
   type ListQuery,
   removeRetainedOfTenant,
   retainedOfTenant,
-} from './tenant-calls.js';
+} from './tenant-calls.ts';
 
 type RetainedRow = Omit<ShownRetained, 'payload'> & Partial<ShownRetained>;
 

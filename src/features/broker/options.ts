@@ -3,9 +3,9 @@
  * converts the values that mean "no limit" to `highest` or to the field's maximum.
  */
 
-import { groupStrategies } from '../../cluster/bus/api.js';
-import { isRecord } from '../../config/field-errors.js';
-import type { Given, Resolved } from '../../config/field.js';
+import { groupStrategies } from '../../cluster/bus/api.ts';
+import { isRecord } from '../../config/field-errors.ts';
+import type { Given, Resolved } from '../../config/field.ts';
 import {
   boolean,
   callback,
@@ -20,16 +20,16 @@ import {
   path,
   size,
   text,
-} from '../../config/kinds.js';
-import { orNoLimit } from '../../config/no-limit.js';
-import { serverTls } from '../../io/tls/tls-fields.js';
-import type { Authenticate } from '../devices/api/device.js';
-import { gatewayFields, moduleFields } from '../devices/api/gateway-options.js';
-import type { BrokerAuthenticate, BrokerAuthMethod } from './access.js';
-import { authorizerFields, namesByUser } from './access/access-options.js';
-import { loginField } from './logins/login-options.js';
-import { quotaFields } from '../../cluster/access/quota-fields.js';
-import { proxiesField } from '../../io/transport/proxies-field.js';
+} from '../../config/kinds.ts';
+import { orNoLimit } from '../../config/no-limit.ts';
+import { serverTls } from '../../io/tls/tls-fields.ts';
+import type { Authenticate } from '../devices/api/device.ts';
+import { gatewayFields, moduleFields } from '../devices/api/gateway-options.ts';
+import type { BrokerAuthenticate, BrokerAuthMethod } from './access.ts';
+import { authorizerFields, namesByUser } from './access/access-options.ts';
+import { loginField } from './logins/login-options.ts';
+import { quotaFields } from '../../cluster/access/quota-fields.ts';
+import { proxiesField } from '../../io/transport/proxies-field.ts';
 
 /** The longest interval that MQTT can encode. It means no limit. */
 const foreverMs = 0xffff_ffff * 1000;

@@ -1,10 +1,10 @@
-import { errorText } from '../../base/errors.js';
-import { countSteps } from '../../base/time/slices.js';
-import { nextTurn } from '../../base/time/waiting.js';
-import { lesserQos } from './machine/router.js';
-import type { Subscription } from './machine/session.js';
-import type { BrokerContext } from './broker-context.js';
-import type { SessionEntry } from './session-entry.js';
+import { errorText } from '../../base/errors.ts';
+import { countSteps } from '../../base/time/slices.ts';
+import { nextTurn } from '../../base/time/waiting.ts';
+import { lesserQos } from './machine/router.ts';
+import type { Subscription } from './machine/session.ts';
+import type { BrokerContext } from './broker-context.ts';
+import type { SessionEntry } from './session-entry.ts';
 
 /**
  * Filters to process before yielding to the event loop. A read that fails immediately, as on a stopping broker, does

@@ -6,30 +6,30 @@
  * bridge that must have a message before it is acknowledged. An `Outcome` is the reason code for the acknowledgement,
  * or a promise of it; `codes.busy` makes the client resend.
  */
-import { after, type Clock } from '../../base/clock.js';
-import { Delivery } from './machine/delivery.js';
-import type { SenderPace } from '../../state/sinks/api.js';
-import type { Message, MessageFields } from '../../io/mqtt/machine/message.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { RemoteSession } from './machine/remote-session.js';
-import { Session, type SessionObserver, type Subscription } from './machine/session.js';
-import type { SlotResponse, ConnectionRef, OpenCommand } from './machine/slot/commands.js';
-import { countRelease, toMessageId } from './machine/slot/packet-uses.js';
-import { toEnvelope } from './machine/slot/slot-delayed.js';
-import type { DeliveryTerms, PacketUses, PlainSubscription } from './machine/slot/records.js';
-import type { BrokerCounters } from './broker-counters.js';
-import type { ClientReports } from './client-reports.js';
-import type { ResolvedBrokerLimits } from './options.js';
-import { type BusRoutes, unslicedFiltersMax } from './bus-routes.js';
-import type { ClientEvents } from './client-events.js';
-import type { BrokerCluster } from './cluster/broker-cluster.js';
-import { repairLatePresence } from './cluster/late-presence.js';
-import { findTopic } from './machine/slot/stored-message.js';
-import type { Outcome } from './cluster/outcome.js';
-import { responseToCode } from './cluster/slot-outbox.js';
-import { findFilterCost } from '../../cluster/access/machine/quotas.js';
-import type { Holding } from '../../cluster/access/usage.js';
-import type { LastTopic, NoSubscriberCheck } from './no-subscriber-check.js';
+import { after, type Clock } from '../../base/clock.ts';
+import { Delivery } from './machine/delivery.ts';
+import type { SenderPace } from '../../state/sinks/api.ts';
+import type { Message, MessageFields } from '../../io/mqtt/machine/message.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import { RemoteSession } from './machine/remote-session.ts';
+import { Session, type SessionObserver, type Subscription } from './machine/session.ts';
+import type { SlotResponse, ConnectionRef, OpenCommand } from './machine/slot/commands.ts';
+import { countRelease, toMessageId } from './machine/slot/packet-uses.ts';
+import { toEnvelope } from './machine/slot/slot-delayed.ts';
+import type { DeliveryTerms, PacketUses, PlainSubscription } from './machine/slot/records.ts';
+import type { BrokerCounters } from './broker-counters.ts';
+import type { ClientReports } from './client-reports.ts';
+import type { ResolvedBrokerLimits } from './options.ts';
+import { type BusRoutes, unslicedFiltersMax } from './bus-routes.ts';
+import type { ClientEvents } from './client-events.ts';
+import type { BrokerCluster } from './cluster/broker-cluster.ts';
+import { repairLatePresence } from './cluster/late-presence.ts';
+import { findTopic } from './machine/slot/stored-message.ts';
+import type { Outcome } from './cluster/outcome.ts';
+import { responseToCode } from './cluster/slot-outbox.ts';
+import { findFilterCost } from '../../cluster/access/machine/quotas.ts';
+import type { Holding } from '../../cluster/access/usage.ts';
+import type { LastTopic, NoSubscriberCheck } from './no-subscriber-check.ts';
 
 /** The client of a session. */
 export interface SessionClient {

@@ -5,13 +5,13 @@ import {
   type DenyRule,
   type DenyTarget,
   readDenyRecord,
-} from './access/deny-list.js';
-import { ClusterError } from '../../base/errors.js';
-import { majorityMs } from '../../base/time/cautious-time.js';
-import { GossipedMap } from '../../host/gossiped-map.js';
-import type { HostNode } from '../../host/host-node.js';
-import type { DenyReport } from './admin-rows.js';
-import { denyContract as contract } from './operations.js';
+} from './access/deny-list.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { majorityMs } from '../../base/time/cautious-time.ts';
+import { GossipedMap } from '../../host/gossiped-map.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import type { DenyReport } from './admin-rows.ts';
+import { denyContract as contract } from './operations.ts';
 
 /**
  * Replicates the deny list, which names the MQTT clients that may not connect, between all brokers, and persists the

@@ -1,7 +1,7 @@
-import { sleep } from '../../base/time/waiting.js';
-import type { BrokerContext, ConnectedClient } from './broker-context.js';
-import type { BrokerParts } from './broker-parts.js';
-import type { ClientMover } from './moving/client-mover.js';
+import { sleep } from '../../base/time/waiting.ts';
+import type { BrokerContext, ConnectedClient } from './broker-context.ts';
+import type { BrokerParts } from './broker-parts.ts';
+import type { ClientMover } from './moving/client-mover.ts';
 
 /**
  * Stops a broker: hands its sessions over to other nodes, and then disconnects its clients. `drainEndsAtMs` is the time

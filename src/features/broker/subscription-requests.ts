@@ -1,17 +1,17 @@
-import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../../io/mqtt/machine/packets.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { findReasonString } from '../../io/mqtt/machine/reason-strings.js';
-import { lesserQos } from './machine/router.js';
-import type { Subscription } from './machine/session.js';
-import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.js';
-import { withReason } from './client-terms.js';
-import type { ClientPartDeps } from './incoming-messages.js';
-import { RetainedSender } from './retained-sender.js';
-import type { Clock } from '../../base/clock.js';
-import { perClock } from '../../base/time/per-clock.js';
-import { SliceQueue } from '../../base/time/slices.js';
-import { sleep } from '../../base/time/waiting.js';
+import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../../io/mqtt/machine/packets.ts';
+import { codes } from '../../io/mqtt/machine/reason-codes.ts';
+import { findReasonString } from '../../io/mqtt/machine/reason-strings.ts';
+import { lesserQos } from './machine/router.ts';
+import type { Subscription } from './machine/session.ts';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.ts';
+import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.ts';
+import { withReason } from './client-terms.ts';
+import type { ClientPartDeps } from './incoming-messages.ts';
+import { RetainedSender } from './retained-sender.ts';
+import type { Clock } from '../../base/clock.ts';
+import { perClock } from '../../base/time/per-clock.ts';
+import { SliceQueue } from '../../base/time/slices.ts';
+import { sleep } from '../../base/time/waiting.ts';
 
 /** A SUBSCRIBE in progress, with the results of the filters that are processed so far. */
 interface PendingSubscribe {

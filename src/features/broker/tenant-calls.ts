@@ -3,9 +3,9 @@
  * others. In the cluster, the client ids and topics of a tenant include its name. Each `TenantCall` adds that name to
  * the input of an operation, removes it from the output, and drops the items of other tenants.
  */
-import { findOwnName, mqttRootOf, stripTenantPrefixes } from '../../base/tenant-names.js';
-import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
-import type { ShownClient, ShownRetained } from './admin-rows.js';
+import { findOwnName, mqttRootOf, stripTenantPrefixes } from '../../base/tenant-names.ts';
+import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.ts';
+import type { ShownClient, ShownRetained } from './admin-rows.ts';
 
 /**
  * The input of a paged list: a client id for the list of sessions, where an empty one selects all, or a topic filter

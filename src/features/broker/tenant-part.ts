@@ -1,14 +1,14 @@
-import { ClusterError } from '../../base/errors.js';
-import { findMqttTenant, findTenant } from '../../base/tenant-names.js';
-import { shareTurns } from '../../base/time/turns.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { TenantPart, TenantSearch } from '../../host/tenant-part.js';
-import { reportUnowned, readStoredRecords } from '../../state/placement/api/role-remains.js';
-import type { Broker } from './broker.js';
-import { keyPrefixes } from './machine/slot/records.js';
-import { delayedKeyPrefix, findDelayedTopic } from './machine/slot/slot-delayed.js';
-import { brokerContract } from './operations.js';
-import { runningBrokersOf } from './running-brokers.js';
+import { ClusterError } from '../../base/errors.ts';
+import { findMqttTenant, findTenant } from '../../base/tenant-names.ts';
+import { shareTurns } from '../../base/time/turns.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { TenantPart, TenantSearch } from '../../host/tenant-part.ts';
+import { reportUnowned, readStoredRecords } from '../../state/placement/api/role-remains.ts';
+import type { Broker } from './broker.ts';
+import { keyPrefixes } from './machine/slot/records.ts';
+import { delayedKeyPrefix, findDelayedTopic } from './machine/slot/slot-delayed.ts';
+import { brokerContract } from './operations.ts';
+import { runningBrokersOf } from './running-brokers.ts';
 
 /**
  * Returns the broker's contribution to the search for the data of tenants, by which a tenant's storage is measured and

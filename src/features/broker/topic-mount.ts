@@ -1,7 +1,7 @@
-import { findOwnName, mqttRootOf } from '../../base/tenant-names.js';
-import { Message } from '../../io/mqtt/machine/message.js';
-import type { ClientPacket, ConnectPacket, UserProperty } from '../../io/mqtt/machine/packets.js';
-import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
+import { findOwnName, mqttRootOf } from '../../base/tenant-names.ts';
+import { Message } from '../../io/mqtt/machine/message.ts';
+import type { ClientPacket, ConnectPacket, UserProperty } from '../../io/mqtt/machine/packets.ts';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.ts';
 
 /**
  * Translates between a client's topics and the broker's, by adding or removing the prefix of its tenant and the

@@ -1,8 +1,8 @@
-import type { Access, FixedAccess } from '../../cluster/access/api.js';
-import { heapCosts, noQuotas, type Payer, type Quotas } from '../../cluster/access/machine/quotas.js';
-import type { Holding, Usage, UsageRefusal } from '../../cluster/access/usage.js';
-import type { SlotUsage } from './machine/slot/slot-host.js';
-import { toTenantPayer } from '../../cluster/access/tenant.js';
+import type { Access, FixedAccess } from '../../cluster/access/api.ts';
+import { heapCosts, noQuotas, type Payer, type Quotas } from '../../cluster/access/machine/quotas.ts';
+import type { Holding, Usage, UsageRefusal } from '../../cluster/access/usage.ts';
+import type { SlotUsage } from './machine/slot/slot-host.ts';
+import { toTenantPayer } from '../../cluster/access/tenant.ts';
 
 /** Where the quotas of a broker's users come from. */
 export interface QuotaSources {

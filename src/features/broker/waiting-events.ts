@@ -1,16 +1,16 @@
-import { isFromOtherCluster, viaHeader } from '../../cluster/access/system-names.js';
-import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { toHeapBytes } from '../../base/heap-bytes.js';
-import { OrderedTaskQueue } from '../../base/time/ordered-task-queue.js';
-import { type Sliced, SliceQueue } from '../../base/time/slices.js';
-import { shareOfHeap } from '../../base/heap-table.js';
-import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.js';
-import type { Message } from '../../io/mqtt/machine/message.js';
-import { readHeapLimit } from '../../io/nodejs/read-heap.js';
-import { eventToMessage, hasTooManyBytes, valueToPayload } from './api/event-message.js';
-import type { ClientReports } from './client-reports.js';
+import { isFromOtherCluster, viaHeader } from '../../cluster/access/system-names.ts';
+import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.ts';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { toHeapBytes } from '../../base/heap-bytes.ts';
+import { OrderedTaskQueue } from '../../base/time/ordered-task-queue.ts';
+import { type Sliced, SliceQueue } from '../../base/time/slices.ts';
+import { shareOfHeap } from '../../base/heap-table.ts';
+import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.ts';
+import type { Message } from '../../io/mqtt/machine/message.ts';
+import { readHeapLimit } from '../../io/nodejs/read-heap.ts';
+import { eventToMessage, hasTooManyBytes, valueToPayload } from './api/event-message.ts';
+import type { ClientReports } from './client-reports.ts';
 
 /**
  * Options for a bus subscription whose events may have to wait in `WaitingEvents`. With a concurrency limit, the bus

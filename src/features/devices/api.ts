@@ -6,14 +6,14 @@
  * decodes the messages of the devices that are connected to a node. The device host is the directory's side on that
  * node: it admits those devices, reports their state and values, and hands them their commands.
  */
-import type { ReportOrder } from './api/machine/report-order.js';
-import type { CancelToken } from '../../base/cancel.js';
-import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
-import type { SecretRotations } from './api/rotations.js';
-import type { Duration } from '../../config/units.js';
-import type { WantOptions, WantedState } from './api/desired-state.js';
+import type { ReportOrder } from './api/machine/report-order.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Authenticate, DeviceRef, DeviceState } from './api/device.ts';
+import type { SecretRotations } from './api/rotations.ts';
+import type { Duration } from '../../config/units.ts';
+import type { WantOptions, WantedState } from './api/desired-state.ts';
 
-export type { WantOptions, WantedState } from './api/desired-state.js';
+export type { WantOptions, WantedState } from './api/desired-state.ts';
 
 /**
  * The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives
@@ -120,7 +120,7 @@ export interface Devices extends SecretRotations {
 /** `product/id`, or both parts. */
 export type DeviceName = string | DeviceRef;
 
-export type { DeviceState } from './api/device.js';
+export type { DeviceState } from './api/device.ts';
 
 /** The state of a device. */
 export interface DeviceStatus {

@@ -4,14 +4,14 @@
  * limit. An operation adds the scope to the input of its RPC method (a `Wire`), and the node that serves the method
  * enforces it.
  */
-import { ClusterError, readField } from '../../base/errors.js';
-import { findTenant } from '../../base/tenant-names.js';
-import { callWire, follow, requireService } from '../../host/operations/call-nodes.js';
-import { type Live, liveItems } from '../../host/operations/live.js';
-import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
-import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
-import type { DeviceFilter } from './api.js';
-import { markUnsent } from './directory/command-outcome.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { findTenant } from '../../base/tenant-names.ts';
+import { callWire, follow, requireService } from '../../host/operations/call-nodes.ts';
+import { type Live, liveItems } from '../../host/operations/live.ts';
+import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.ts';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
+import type { DeviceFilter } from './api.ts';
+import { markUnsent } from './directory/command-outcome.ts';
 
 /** The input of a method, with the scope of the user on whose behalf it is called. */
 export type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };

@@ -1,4 +1,4 @@
-import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of the device directory and of products. */
 export const deviceMetrics = {

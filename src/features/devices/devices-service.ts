@@ -1,17 +1,17 @@
-import { userHeader } from '../../cluster/access/system-names.js';
-import { isLabelSelector } from '../../cluster/access/scope.js';
-import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../base/errors.js';
-import { findTenant, toClusterName } from '../../base/tenant-names.js';
-import type { Devices } from './api.js';
-import type { Products } from './api/node-products.js';
-import type { Scoped } from './caller-scope.js';
-import { commandedBy, type OptionsWithIssuer } from './directory/cluster-commands.js';
-import { matches } from './directory/device-info.js';
-import { checkFilter } from './directory/device-lists.js';
-import type { NodeDevices } from './directory/node-devices.js';
-import type { NodeListeners } from './fleet-operations.js';
-import type { DeviceInput, devicesContract } from './operations.js';
+import { userHeader } from '../../cluster/access/system-names.ts';
+import { isLabelSelector } from '../../cluster/access/scope.ts';
+import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { findTenant, toClusterName } from '../../base/tenant-names.ts';
+import type { Devices } from './api.ts';
+import type { Products } from './api/node-products.ts';
+import type { Scoped } from './caller-scope.ts';
+import { commandedBy, type OptionsWithIssuer } from './directory/cluster-commands.ts';
+import { matches } from './directory/device-info.ts';
+import { checkFilter } from './directory/device-lists.ts';
+import type { NodeDevices } from './directory/node-devices.ts';
+import type { NodeListeners } from './fleet-operations.ts';
+import type { DeviceInput, devicesContract } from './operations.ts';
 
 /**
  * Serves `node.devices` over RPC, for the command line, the HTTP API and other nodes. A call on behalf of an account

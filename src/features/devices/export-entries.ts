@@ -1,6 +1,6 @@
-import { withoutUndefined } from '../../base/option-checks.js';
-import { eachPage } from '../../host/operations/paging.js';
-import type { DeviceExportFilter, DevicePage, DeviceQuery, ExportedDevice, ExportedDevices } from './api.js';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { eachPage } from '../../host/operations/paging.ts';
+import type { DeviceExportFilter, DevicePage, DeviceQuery, ExportedDevice, ExportedDevices } from './api.ts';
 
 /**
  * Converts a page to its exported entries. Devices that were only seen are omitted, because an import would create

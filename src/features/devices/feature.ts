@@ -1,33 +1,33 @@
-import { closeOnUnsubscribe } from '../../base/closable-items.js';
-import { createLazyMethods } from '../../host/lazy-methods.js';
-import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
-import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';
-import { placement } from '../../state/placement/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { resources } from '../../state/resources/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { sinks } from '../../state/sinks/feature.js';
-import type { Devices } from './api.js';
-import { devicesOf, devicesRef, loadDevices, secretPutsOf, desiredStateExtension } from './api/directory.js';
-import { deviceServices } from './api/device-services.js';
-import { toName } from './directory/device-name.js';
-import { reencryptIdleRecords, serveIsolatedRecords } from './directory/idle-records.js';
-import { removeDevice } from './remove-device.js';
+import { closeOnUnsubscribe } from '../../base/closable-items.ts';
+import { createLazyMethods } from '../../host/lazy-methods.ts';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.ts';
+import { tenantParts, tenantQuotas } from '../../host/tenant-part.ts';
+import { placement } from '../../state/placement/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { resources } from '../../state/resources/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { sinks } from '../../state/sinks/feature.ts';
+import type { Devices } from './api.ts';
+import { devicesOf, devicesRef, loadDevices, secretPutsOf, desiredStateExtension } from './api/directory.ts';
+import { deviceServices } from './api/device-services.ts';
+import { toName } from './directory/device-name.ts';
+import { reencryptIdleRecords, serveIsolatedRecords } from './directory/idle-records.ts';
+import { removeDevice } from './remove-device.ts';
 
 /** The devices of the cluster: their directory, products, protocols and listeners. */
 export const devices = defineFeature({
   ...devicesRef,
   needs: [placement],
   uses: [registry, streams, resources, sinks],
-  load: () => import('./start.js'),
-  kinds: () => import('./kinds.js'),
-  documents: () => import('./kinds.js'),
-  operations: () => import('./operations.js'),
+  load: () => import('./start.ts'),
+  kinds: () => import('./kinds.ts'),
+  documents: () => import('./kinds.ts'),
+  operations: () => import('./operations.ts'),
   extensions: [
-    extend(tenantParts, () => import('./tenant-part.js')),
-    extend(tenantQuotas, () => import('./tenant-quota.js')),
-    extend(desiredStateExtension, () => import('./desired/node-desired-state.js')),
-    extend(deviceServices, () => import('./desired/desired-requests.js')),
+    extend(tenantParts, () => import('./tenant-part.ts')),
+    extend(tenantQuotas, () => import('./tenant-quota.ts')),
+    extend(desiredStateExtension, () => import('./desired/node-desired-state.ts')),
+    extend(deviceServices, () => import('./desired/desired-requests.ts')),
   ],
   api: (host) => createApi(host),
   onRunning: (host) => {

@@ -1,20 +1,20 @@
-import { call, type MethodDefinition } from '../../cluster/rpc/contract.js';
-import { fields } from '../../config/kinds.js';
-import { errorText, withoutCode } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { toJson } from '../../base/plain-json.js';
-import { toClusterName } from '../../base/tenant-names.js';
-import { nextTurn } from '../../base/time/waiting.js';
-import { callEachNode, nodesOf } from '../../host/operations/call-nodes.js';
-import { names, optional, nonNegativeInteger } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { page } from '../../host/operations/paging.js';
-import { unchanged } from '../../host/operations/tenant-call.js';
-import { defineWire, idempotent, type Wire } from '../../host/operations/wire.js';
-import type { DeviceInfo, DevicePage, DeviceQuery, DeviceValues } from './api.js';
-import type { MqttDeviceListener } from './api/device-listeners.js';
-import { withCallerScope, type Scoped, toFilter } from './caller-scope.js';
-import { anyState, filter, service } from './operation-inputs.js';
+import { call, type MethodDefinition } from '../../cluster/rpc/contract.ts';
+import { fields } from '../../config/kinds.ts';
+import { errorText, withoutCode } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { toClusterName } from '../../base/tenant-names.ts';
+import { nextTurn } from '../../base/time/waiting.ts';
+import { callEachNode, nodesOf } from '../../host/operations/call-nodes.ts';
+import { names, optional, nonNegativeInteger } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { page } from '../../host/operations/paging.ts';
+import { unchanged } from '../../host/operations/tenant-call.ts';
+import { defineWire, idempotent, type Wire } from '../../host/operations/wire.ts';
+import type { DeviceInfo, DevicePage, DeviceQuery, DeviceValues } from './api.ts';
+import type { MqttDeviceListener } from './api/device-listeners.ts';
+import { withCallerScope, type Scoped, toFilter } from './caller-scope.ts';
+import { anyState, filter, service } from './operation-inputs.ts';
 
 type Call<Input, Output> = Wire<MethodDefinition<'call', Input, Output>>;
 

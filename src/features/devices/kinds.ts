@@ -3,20 +3,20 @@
  * kind says how to check, start and stop it. A product describes a kind of device, and a listener is an endpoint for
  * the connections of devices.
  */
-import { fields as group } from '../../config/kinds.js';
-import { readProductDocument } from './api/product-document.js';
-import type { ProductModel } from './api/product.js';
-import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import type { HostNode } from '../../host/host-node.js';
-import { productFields } from './products/product-fields.js';
-import { DocumentField } from './models/document-field.js';
-import { readProvisioning } from './provisioning/read-provisioning.js';
-import { addProducts } from './products/product-files.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { ListenerResources } from './api/document-protocol.js';
-import { listenerResource } from './listeners/options.js';
-import { finishNow, finishWithPauses } from '../../base/time/slices.js';
-import { createYield } from '../../base/time/turns.js';
+import { fields as group } from '../../config/kinds.ts';
+import { readProductDocument } from './api/product-document.ts';
+import type { ProductModel } from './api/product.ts';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { productFields } from './products/product-fields.ts';
+import { DocumentField } from './models/document-field.ts';
+import { readProvisioning } from './provisioning/read-provisioning.ts';
+import { addProducts } from './products/product-files.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { ListenerResources } from './api/document-protocol.ts';
+import { listenerResource } from './listeners/options.ts';
+import { finishNow, finishWithPauses } from '../../base/time/slices.ts';
+import { createYield } from '../../base/time/turns.ts';
 
 /** The fields of a product resource. Its name is the name of the resource, so that field is omitted. */
 const { name: _name, ...productResourceFields } = productFields.shape;
@@ -28,7 +28,7 @@ export const documentKinds: Readonly<Record<string, DocumentKind>> = {
   product: { fields: group(productResourceFields), check: (document) => void finishNow(readProductDocument(document)) },
   listener: {
     fields: listenerResource,
-    check: async (document) => (await import('./listeners/listener-resource.js')).checkListenerOffline(document),
+    check: async (document) => (await import('./listeners/listener-resource.ts')).checkListenerOffline(document),
   },
 };
 
@@ -40,9 +40,9 @@ export function createKinds(
   const listener: ResourceKind = {
     stage: 'listener',
     check: async (document) =>
-      (await import('./listeners/listener-resource.js')).checkListener(host, resources, document),
+      (await import('./listeners/listener-resource.ts')).checkListener(host, resources, document),
     start: async (document) =>
-      (await import('./listeners/listener-resource.js')).runListener(host, resources, document),
+      (await import('./listeners/listener-resource.ts')).runListener(host, resources, document),
   };
   return { product: createProductKind(host), listener };
 }

@@ -3,9 +3,9 @@
  * deletion of a device's history. Newer nodes announce both with tags on their service instance. The `find…` functions
  * return the nodes that may serve a request, or `undefined` if any node may.
  */
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { byTag, findCapable } from '../../host/capabilities.js';
+import type { ServiceInstance } from '../../cluster/rpc/api.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { byTag, findCapable } from '../../host/capabilities.ts';
 
 /** The tag of a service whose node can delete the history of a device. */
 export const historyTag = 'removes-history';

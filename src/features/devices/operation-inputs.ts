@@ -2,13 +2,13 @@
  * The service name, input fields and command-line flags that several device operations share. An operation is one
  * definition from which a command, an HTTP route and an RPC method are built.
  */
-import { call } from '../../cluster/rpc/contract.js';
-import { choice, data, duration } from '../../config/kinds.js';
-import { anyText, flag, names, optional, pairs, required, unchecked } from '../../host/operations/inputs.js';
-import { defineWire, idempotent } from '../../host/operations/wire.js';
-import type { DeviceFilter, DeviceState } from './api.js';
-import type { Scoped } from './caller-scope.js';
-import { findForFilter } from './legacy-routing.js';
+import { call } from '../../cluster/rpc/contract.ts';
+import { choice, data, duration } from '../../config/kinds.ts';
+import { anyText, flag, names, optional, pairs, required, unchecked } from '../../host/operations/inputs.ts';
+import { defineWire, idempotent } from '../../host/operations/wire.ts';
+import type { DeviceFilter, DeviceState } from './api.ts';
+import type { Scoped } from './caller-scope.ts';
+import { findForFilter } from './legacy-routing.ts';
 
 /** The service that has the methods of the operations. */
 export const service = {

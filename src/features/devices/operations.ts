@@ -15,20 +15,20 @@
  * The scope (`withCallerScope`) lists the devices that the caller's account may use. In a command, `work` is the
  * context through which it calls the cluster and prints.
  */
-import { call, stream } from '../../cluster/rpc/contract.js';
-import { timeToText } from '../../base/date-text.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { toJson } from '../../base/plain-json.js';
-import { readSecretPairs } from '../../host/commands/read-pairs.js';
-import { errorToBody, itemEvents } from '../../host/operations/live.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
-import { boolean, choice, duration, fields } from '../../config/kinds.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { flag, optional, pairs, repeated, required, toggle, uncheckedFields } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { eachPage, page } from '../../host/operations/paging.js';
-import { contractOf, defineWire, idempotent, type WireInput, type WireOutput } from '../../host/operations/wire.js';
+import { call, stream } from '../../cluster/rpc/contract.ts';
+import { timeToText } from '../../base/date-text.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { readSecretPairs } from '../../host/commands/read-pairs.ts';
+import { errorToBody, itemEvents } from '../../host/operations/live.ts';
+import type { OperationRequest } from '../../host/operations/operation-request.ts';
+import { boolean, choice, duration, fields } from '../../config/kinds.ts';
+import { defineCommand, defineGroup } from '../../host/commands/command.ts';
+import { flag, optional, pairs, repeated, required, toggle, uncheckedFields } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { eachPage, page } from '../../host/operations/paging.ts';
+import { contractOf, defineWire, idempotent, type WireInput, type WireOutput } from '../../host/operations/wire.ts';
 import type {
   DeviceCommandOptions,
   DeviceCommandOutcome,
@@ -43,12 +43,12 @@ import type {
   DeviceQuery,
   DeviceStatus,
   DeviceValues,
-} from './api.js';
-import type { ProductModel } from './api/product.js';
-import { infoToLines, outcomeToText, productToLine, statusToLine } from './commands/device-lines.js';
-import { printRemoval, unknownDevice } from './commands/print-removal.js';
-import { protocolOperations } from './commands/protocol-commands.js';
-import { createTransferOperations } from './commands/transfer-operations.js';
+} from './api.ts';
+import type { ProductModel } from './api/product.ts';
+import { infoToLines, outcomeToText, productToLine, statusToLine } from './commands/device-lines.ts';
+import { printRemoval, unknownDevice } from './commands/print-removal.ts';
+import { protocolOperations } from './commands/protocol-commands.ts';
+import { createTransferOperations } from './commands/transfer-operations.ts';
 import {
   sendCommandAsCaller,
   callInScope,
@@ -57,9 +57,9 @@ import {
   productsInScope,
   type Scoped,
   toFilter,
-} from './caller-scope.js';
-import { createFleetOperations } from './fleet-operations.js';
-import { secretOperations } from './provisioning/secret-operations.js';
+} from './caller-scope.ts';
+import { createFleetOperations } from './fleet-operations.ts';
+import { secretOperations } from './provisioning/secret-operations.ts';
 import {
   anyState,
   commandFields,
@@ -70,12 +70,12 @@ import {
   service,
   stateFlag,
   desiredStateFlag,
-} from './operation-inputs.js';
-import { desiredOperations } from './desired/desired-operations.js';
-import { putWithinHeap } from './put-within-heap.js';
-import { escapeControls } from '../../base/log-text.js';
-import { unchanged } from '../../host/operations/tenant-call.js';
-import { findForFilter, findHistoryRemovers } from './legacy-routing.js';
+} from './operation-inputs.ts';
+import { desiredOperations } from './desired/desired-operations.ts';
+import { putWithinHeap } from './put-within-heap.ts';
+import { escapeControls } from '../../base/log-text.ts';
+import { unchanged } from '../../host/operations/tenant-call.ts';
+import { findForFilter, findHistoryRemovers } from './legacy-routing.ts';
 import {
   deviceOfTenant,
   findOwnRow,
@@ -87,7 +87,7 @@ import {
   toClusterQuery,
   toOwnLog,
   toOwnPage,
-} from './tenant-calls.js';
+} from './tenant-calls.ts';
 
 /** The input of a call about one device. */
 export type DeviceInput<More = unknown> = Scoped<{ readonly device: string } & More>;

@@ -1,8 +1,8 @@
-import { heapCosts } from '../../cluster/access/machine/quotas.js';
-import { throwRefusal } from '../../cluster/access/usage.js';
-import { toClusterName } from '../../base/tenant-names.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
-import { toName } from './directory/device-name.js';
+import { heapCosts } from '../../cluster/access/machine/quotas.ts';
+import { throwRefusal } from '../../cluster/access/usage.ts';
+import { toClusterName } from '../../base/tenant-names.ts';
+import type { OperationRequest } from '../../host/operations/operation-request.ts';
+import { toName } from './directory/device-name.ts';
 
 /**
  * Runs `put`, which adds or changes a device, and keeps one account from filling the heap of the node with new devices.

@@ -1,11 +1,11 @@
-import { must } from '../../base/assert.js';
-import { readField } from '../../base/errors.js';
-import { checkFlag } from '../../base/option-checks.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { DeviceName } from './api.js';
-import { loadDevices } from './api/directory.js';
-import { type RecordedHistory, recordedHistory } from './api/recorded-history.js';
-import { toName } from './directory/device-name.js';
+import { must } from '../../base/assert.ts';
+import { readField } from '../../base/errors.ts';
+import { checkFlag } from '../../base/option-checks.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { DeviceName } from './api.ts';
+import { loadDevices } from './api/directory.ts';
+import { type RecordedHistory, recordedHistory } from './api/recorded-history.ts';
+import { toName } from './directory/device-name.ts';
 
 /** Implements `devices.remove`. */
 export async function removeDevice(host: FeatureHost, device: DeviceName, options?: object): Promise<boolean> {

@@ -7,52 +7,52 @@
  * between nodes, mostly to the holder of a device: the node to which the device is connected. A command for a device is
  * such a call.
  */
-import type { Member } from '../../cluster/membership/api.js';
-import { cancelOf } from '../../cluster/rpc/cancel-of.js';
-import { isReceivedLate } from '../../cluster/access/revocations.js';
-import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
-import { must } from '../../base/assert.js';
-import { ValueLog } from './directory/backups/value-log.js';
-import type { DirectoryContext } from './directory/directory-context.js';
-import type { HistorySources } from './directory/device-history.js';
-import { DirectoryWire } from './directory/device-record.js';
-import { checkpointsTag, holderContract, Holders } from './directory/holders.js';
-import { EndedLogins } from './directory/ended-logins.js';
-import { NodeDevices, type NodeDevicesDeps } from './directory/node-devices.js';
-import { createDirectoryBudget } from './directory/directory-budget.js';
-import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import { replicationFactorOf } from '../../host/replication-factor.js';
-import { dataKeysOf } from '../../host/node-data-keys.js';
-import { checkUsable } from '../../host/running-node.js';
-import { devicesContract } from './operations.js';
-import { usageOf } from '../../host/node-usage.js';
-import { loadHistory, removeDevice } from './remove-device.js';
-import { devicesHandlers } from './devices-service.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { placementOf } from '../../state/placement/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { durablePublisherOf } from '../../state/sinks/api/durable-publisher-of.js';
+import type { Member } from '../../cluster/membership/api.ts';
+import { cancelOf } from '../../cluster/rpc/cancel-of.ts';
+import { isReceivedLate } from '../../cluster/access/revocations.ts';
+import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.ts';
+import { must } from '../../base/assert.ts';
+import { ValueLog } from './directory/backups/value-log.ts';
+import type { DirectoryContext } from './directory/directory-context.ts';
+import type { HistorySources } from './directory/device-history.ts';
+import { DirectoryWire } from './directory/device-record.ts';
+import { checkpointsTag, holderContract, Holders } from './directory/holders.ts';
+import { EndedLogins } from './directory/ended-logins.ts';
+import { NodeDevices, type NodeDevicesDeps } from './directory/node-devices.ts';
+import { createDirectoryBudget } from './directory/directory-budget.ts';
+import { CounterMetrics } from '../../io/metrics/counter-metrics.ts';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
+import { dataKeysOf } from '../../host/node-data-keys.ts';
+import { checkUsable } from '../../host/running-node.ts';
+import { devicesContract } from './operations.ts';
+import { usageOf } from '../../host/node-usage.ts';
+import { loadHistory, removeDevice } from './remove-device.ts';
+import { devicesHandlers } from './devices-service.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { placementOf } from '../../state/placement/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { durablePublisherOf } from '../../state/sinks/api/durable-publisher-of.ts';
 import {
   bridgeHistory,
   deviceRevocationsOf,
   type RunningDevices,
   secretPutsOf,
   desiredStateExtension,
-} from './api/directory.js';
-import { historyNotesOf } from './api/history-notes.js';
-import { rolloutHooksOf } from './api/message-hold.js';
-import { productsOf } from './api/node-products.js';
-import { serveSecrets } from './provisioning/serve-secrets.js';
-import { hasStoredRole, watchRole } from '../../state/placement/api/stored-roles.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { findAddress } from '../../base/address.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { deviceListenersOf } from './api/device-listeners.js';
-import type { NodeListeners } from './fleet-operations.js';
-import { desiredRole } from './desired/desired-state-loader.js';
-import { deviceMetrics } from './device-metrics.js';
-import { uptimeOf } from './api/uptime.js';
-import { historyTag, desiredStateTag } from './legacy-routing.js';
+} from './api/directory.ts';
+import { historyNotesOf } from './api/history-notes.ts';
+import { rolloutHooksOf } from './api/message-hold.ts';
+import { productsOf } from './api/node-products.ts';
+import { serveSecrets } from './provisioning/serve-secrets.ts';
+import { hasStoredRole, watchRole } from '../../state/placement/api/stored-roles.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { findAddress } from '../../base/address.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { deviceListenersOf } from './api/device-listeners.ts';
+import type { NodeListeners } from './fleet-operations.ts';
+import { desiredRole } from './desired/desired-state-loader.ts';
+import { deviceMetrics } from './device-metrics.ts';
+import { uptimeOf } from './api/uptime.ts';
+import { historyTag, desiredStateTag } from './legacy-routing.ts';
 
 /** Updates `epochs` to hold exactly the given members. Returns whether one has joined, left or restarted. */
 function updateEpochs(epochs: Map<string, number>, members: readonly Pick<Member, 'name' | 'epoch'>[]): boolean {

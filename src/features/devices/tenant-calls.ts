@@ -4,12 +4,12 @@
  * get a scope, the list of selectors that limits a call to certain devices, so that a tenant never reaches the devices
  * of others.
  */
-import { readField } from '../../base/errors.js';
-import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
-import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
-import type { DeviceEntry, DeviceLogEntry, DevicePage, DeviceQuery, DeviceStatus } from './api.js';
-import type { ProductModel } from './api/product.js';
-import type { Scoped } from './caller-scope.js';
+import { readField } from '../../base/errors.ts';
+import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
+import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.ts';
+import type { DeviceEntry, DeviceLogEntry, DevicePage, DeviceQuery, DeviceStatus } from './api.ts';
+import type { ProductModel } from './api/product.ts';
+import type { Scoped } from './caller-scope.ts';
 
 type DeviceInput = Scoped<{ readonly device: string }>;
 

@@ -1,12 +1,12 @@
-import { findTenant } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { devicesItemType, type TenantPart, type TenantSearch } from '../../host/tenant-part.js';
-import { reportUnowned } from '../../state/placement/api/role-remains.js';
-import { hasStoredRole } from '../../state/placement/api/stored-roles.js';
-import { devicesRef, loadDevices } from './api/directory.js';
-import { noRecord } from './directory/device-record.js';
-import { roleName } from './directory/idle-records.js';
-import type { NodeDevices } from './directory/node-devices.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { devicesItemType, type TenantPart, type TenantSearch } from '../../host/tenant-part.ts';
+import { reportUnowned } from '../../state/placement/api/role-remains.ts';
+import { hasStoredRole } from '../../state/placement/api/stored-roles.ts';
+import { devicesRef, loadDevices } from './api/directory.ts';
+import { noRecord } from './directory/device-record.ts';
+import { roleName } from './directory/idle-records.ts';
+import type { NodeDevices } from './directory/node-devices.ts';
 
 /**
  * Returns the function that finds the device data of tenants, so that it can be counted, and deleted when a tenant is

@@ -1,7 +1,7 @@
-import type { Tenant } from '../../cluster/access/tenant.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { QuotaUse } from '../../host/tenant-part.js';
-import { loadDevices } from './api/directory.js';
+import type { Tenant } from '../../cluster/access/tenant.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { QuotaUse } from '../../host/tenant-part.ts';
+import { loadDevices } from './api/directory.ts';
 
 /**
  * Returns the function that reports how many devices a tenant has registered, against its quota `registeredDevicesMax`.

@@ -1,12 +1,12 @@
 /** Connects the channel `alarms` between an edge and its hub to the feature that implements its two ends. */
-import { onAbort } from '../../base/abort-listener.js';
-import { must } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Principal } from '../../cluster/access/principal.js';
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { type AlarmChannel, alarmChannel, type HubMessage } from './api/alarm-channel.js';
-import type { EdgeMethods } from './edge-contract.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import { must } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Principal } from '../../cluster/access/principal.ts';
+import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { type AlarmChannel, alarmChannel, type HubMessage } from './api/alarm-channel.ts';
+import type { EdgeMethods } from './edge-contract.ts';
 
 /** Runs the edge's end until the signal is aborted or the hub closes the channel. */
 export async function runAlarmChannel(

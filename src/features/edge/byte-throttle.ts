@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.js';
-import { RateLimit } from '../../base/time/rate-limit.js';
-import { sleep } from '../../base/time/waiting.js';
+import type { Clock } from '../../base/clock.ts';
+import { RateLimit } from '../../base/time/rate-limit.ts';
+import { sleep } from '../../base/time/waiting.ts';
 
 /**
  * Limits the bandwidth with which an edge (a remote node or cluster) sends the records of its streams to its hub. All

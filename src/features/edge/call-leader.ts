@@ -1,6 +1,6 @@
-import { type FailureClass, isFailover, isOverload } from '../../base/failures.js';
-import { retry } from '../../base/time/retry.js';
-import type { NodeStreams } from '../../state/streams/api/engine.js';
+import { type FailureClass, isFailover, isOverload } from '../../base/failures.ts';
+import { retry } from '../../base/time/retry.ts';
+import type { NodeStreams } from '../../state/streams/api/engine.ts';
 
 /**
  * Time for which a request is retried. It is longer than a leader failover after a stop or crash, and shorter than the

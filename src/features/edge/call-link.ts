@@ -1,12 +1,12 @@
-import { isEdgeInstance } from '../../cluster/rpc/edge-instance.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { RpcApi, ServiceDescription } from '../../cluster/rpc/api.js';
-import type { CallMessage } from './call-message.js';
-import { MadeCalls } from './made-calls.js';
-import { ServedCalls } from './served-calls.js';
-import type { Principal } from '../../cluster/access/principal.js';
-import { isSystemService } from '../../cluster/access/system-names.js';
-import type { EdgeQuotas } from './limits/edge-quotas.js';
+import { isEdgeInstance } from '../../cluster/rpc/edge-instance.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { RpcApi, ServiceDescription } from '../../cluster/rpc/api.ts';
+import type { CallMessage } from './call-message.ts';
+import { MadeCalls } from './made-calls.ts';
+import { ServedCalls } from './served-calls.ts';
+import type { Principal } from '../../cluster/access/principal.ts';
+import { isSystemService } from '../../cluster/access/system-names.ts';
+import type { EdgeQuotas } from './limits/edge-quotas.ts';
 
 export interface CallLinkParts {
   readonly rpc: RpcApi;

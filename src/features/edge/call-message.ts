@@ -1,5 +1,5 @@
-import type { ServiceDescription } from '../../cluster/rpc/api.js';
-import type { Refusal } from './refusal.js';
+import type { ServiceDescription } from '../../cluster/rpc/api.ts';
+import type { Refusal } from './refusal.ts';
 
 /**
  * A message of the protocol by which an edge (a remote node or cluster) and its hub call each other's services over one

@@ -3,8 +3,8 @@
  * These helpers replace an async generator and `for await`, both of which would keep the last, possibly large message
  * in memory while the channel is idle.
  */
-import { CreditedQueue } from '../../cluster/rpc/credited-queue.js';
-import type { PushQueue } from '../../base/collections/push-queue.js';
+import { CreditedQueue } from '../../cluster/rpc/credited-queue.ts';
+import type { PushQueue } from '../../base/collections/push-queue.ts';
 
 /** The sending side of a link. */
 export interface Outbox<Message extends {}> {

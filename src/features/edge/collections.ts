@@ -1,19 +1,19 @@
-import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import type { Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { StreamInfo } from '../../state/streams/api.js';
-import { Follower, type FollowedSource } from './follower.js';
+import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { StreamInfo } from '../../state/streams/api.ts';
+import { Follower, type FollowedSource } from './follower.ts';
 import {
   type LocalStreams,
   mergeSources,
   type NodeStreams,
   PendingSource,
   RemoteChunks,
-} from '../../state/streams/api/engine.js';
-import { findLog } from './edge-service.js';
-import type { HubPort } from './hub-port.js';
-import type { SourcePaths } from './source-paths.js';
-import type { StoppageParts } from './stoppage.js';
+} from '../../state/streams/api/engine.ts';
+import { findLog } from './edge-service.ts';
+import type { HubPort } from './hub-port.ts';
+import type { SourcePaths } from './source-paths.ts';
+import type { StoppageParts } from './stoppage.ts';
 
 export interface SourceFollowersParts extends StoppageParts {
   readonly streams: NodeStreams;

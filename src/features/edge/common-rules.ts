@@ -1,5 +1,5 @@
-import { allRules } from '../../cluster/access/system-names.js';
-import { groupsToRules, type TopicGroups } from './topic-groups.js';
+import { allRules } from '../../cluster/access/system-names.ts';
+import { groupsToRules, type TopicGroups } from './topic-groups.ts';
 
 type Fingerprints = TopicGroups['fingerprints'];
 

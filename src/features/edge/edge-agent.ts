@@ -5,18 +5,18 @@
  * A transfer (`Upstream`) sends one local stream to one stream of the hub. Its position is the first record that the
  * hub does not have yet. It places a hold on the records from there on, which keeps retention from deleting them.
  */
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Random } from '../../base/random.js';
-import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
-import type { EdgeStreams, StoredPlan } from './edge-streams.js';
-import type { HubConnection, OfferedStream, CollectedStream } from './hub-connection.js';
-import type { Compressor } from '../../io/codec/compressor.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { UpstreamInfo } from '../../state/streams/api.js';
-import { EdgeMetrics } from './edge-metrics.js';
-import { Stoppage, type StoppageParts } from './stoppage.js';
-import { describeLag, Upstream } from './upstream.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Random } from '../../base/random.ts';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
+import type { EdgeStreams, StoredPlan } from './edge-streams.ts';
+import type { HubConnection, OfferedStream, CollectedStream } from './hub-connection.ts';
+import type { Compressor } from '../../io/codec/compressor.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { UpstreamInfo } from '../../state/streams/api.ts';
+import { EdgeMetrics } from './edge-metrics.ts';
+import { Stoppage, type StoppageParts } from './stoppage.ts';
+import { describeLag, Upstream } from './upstream.ts';
 
 export interface EdgeAgentParts extends StoppageParts {
   /** Connects to the first hub node that responds. */

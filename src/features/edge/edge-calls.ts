@@ -3,24 +3,24 @@
  * other's services. `CallLink` speaks the protocol. This file runs it for the lifetime of a channel, and registers each
  * service of the other side as a local proxy.
  */
-import { call, defineService, oneWay, type MethodDefinition, stream } from '../../cluster/rpc/contract.js';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { CallContext, ServiceClient } from '../../cluster/rpc/service-types.js';
-import { nameEdgeInstance } from '../../cluster/rpc/edge-instance.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { PushQueue } from '../../base/collections/push-queue.js';
-import { CallLink } from './call-link.js';
-import type { CallMessage } from './call-message.js';
-import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.js';
-import type { EdgeMethods } from './edge-contract.js';
-import { viaHeader } from '../../cluster/access/system-names.js';
-import type { EdgeCall, MadeCalls } from './made-calls.js';
-import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
-import { cancelOf } from '../../cluster/rpc/cancel-of.js';
-import type { Principal } from '../../cluster/access/principal.js';
-import type { EdgeQuotas } from './limits/edge-quotas.js';
+import { call, defineService, oneWay, type MethodDefinition, stream } from '../../cluster/rpc/contract.ts';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.ts';
+import type { CallContext, ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { nameEdgeInstance } from '../../cluster/rpc/edge-instance.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { PushQueue } from '../../base/collections/push-queue.ts';
+import { CallLink } from './call-link.ts';
+import type { CallMessage } from './call-message.ts';
+import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.ts';
+import type { EdgeMethods } from './edge-contract.ts';
+import { viaHeader } from '../../cluster/access/system-names.ts';
+import type { EdgeCall, MadeCalls } from './made-calls.ts';
+import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.ts';
+import { cancelOf } from '../../cluster/rpc/cancel-of.ts';
+import type { Principal } from '../../cluster/access/principal.ts';
+import type { EdgeQuotas } from './limits/edge-quotas.ts';
 
 /** Dependencies of one side, edge or hub, of the call link. */
 export interface EdgeCallsParts {

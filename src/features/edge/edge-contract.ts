@@ -3,19 +3,19 @@
  * makes all calls. Over them, the two sides copy the records of streams in both directions, and exchange events,
  * service calls and device states.
  */
-import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { LogGeneration } from '../../state/streams/api/engine.js';
-import type { ValuesRequest } from '../devices/api/edge-states.js';
-import type { DeviceServices, FirmwareOrder } from '../devices/api/device-services.js';
-import type { EdgeMessage, HubMessage } from './api/alarm-channel.js';
-import type { HubFile, FilePartsRequest } from './api/hub-files.js';
-import type { EdgeOffer, OfferedStream, SentPart, CollectedStream } from './hub-connection.js';
-import type { CallMessage } from './call-message.js';
-import type { LiveMessage, LivePatterns } from './live-link.js';
-import type { StatusMessage } from './directory/edge-status.js';
-import type { ClockReading, ClockRequest } from './outbox/hub-clock.js';
-import type { OutboxResponse } from './outbox/outbox-messages.js';
-import type { FeedingStream } from './source-path.js';
+import { call, channel, defineService, stream } from '../../cluster/rpc/contract.ts';
+import type { LogGeneration } from '../../state/streams/api/engine.ts';
+import type { ValuesRequest } from '../devices/api/edge-states.ts';
+import type { DeviceServices, FirmwareOrder } from '../devices/api/device-services.ts';
+import type { EdgeMessage, HubMessage } from './api/alarm-channel.ts';
+import type { HubFile, FilePartsRequest } from './api/hub-files.ts';
+import type { EdgeOffer, OfferedStream, SentPart, CollectedStream } from './hub-connection.ts';
+import type { CallMessage } from './call-message.ts';
+import type { LiveMessage, LivePatterns } from './live-link.ts';
+import type { StatusMessage } from './directory/edge-status.ts';
+import type { ClockReading, ClockRequest } from './outbox/hub-clock.ts';
+import type { OutboxResponse } from './outbox/outbox-messages.ts';
+import type { FeedingStream } from './source-path.ts';
 
 /**
  * The hub's first message on the channel `live`. It has the topic patterns that may cross, from the edge's point of

@@ -1,6 +1,6 @@
-import type { Counter, Gauge, MetricLabels, Metrics } from '../../io/metrics/api.js';
-import type { UpstreamInfo } from '../../state/streams/api.js';
-import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+import type { Counter, Gauge, MetricLabels, Metrics } from '../../io/metrics/api.ts';
+import type { UpstreamInfo } from '../../state/streams/api.ts';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of edges and hubs. */
 export const edgeMetrics = {

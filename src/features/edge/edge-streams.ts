@@ -6,15 +6,15 @@
  * restart. So the edge persists the plan with the hub's positions, and places holds on its logs. A hold protects the
  * records from a given sequence on.
  */
-import { isFileStream, outboxStream } from '../../cluster/access/system-names.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { OfferedStream, CollectedStream } from './hub-connection.js';
-import { SentStream } from './sent-stream.js';
-import type { LocalStreams, NodeStreams } from '../../state/streams/api/engine.js';
-import type { Log, LogHold } from '../../io/storage/log.js';
-import type { StateTable } from '../../io/storage/state-store.js';
-import type { SourcePaths } from './source-paths.js';
+import { isFileStream, outboxStream } from '../../cluster/access/system-names.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { OfferedStream, CollectedStream } from './hub-connection.ts';
+import { SentStream } from './sent-stream.ts';
+import type { LocalStreams, NodeStreams } from '../../state/streams/api/engine.ts';
+import type { Log, LogHold } from '../../io/storage/log.ts';
+import type { StateTable } from '../../io/storage/state-store.ts';
+import type { SourcePaths } from './source-paths.ts';
 
 /** A stream that the hub collects, and the position before which the hub has stored its records. */
 export interface SentStreamState {

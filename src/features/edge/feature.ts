@@ -1,11 +1,11 @@
-import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { sinks } from '../../state/sinks/feature.js';
-import { streamsExtension } from '../../state/streams/api/extension.js';
-import { streams } from '../../state/streams/feature.js';
-import { serviceOverrides } from '../devices/api/device-services.js';
-import { devices } from '../devices/feature.js';
-import type { EdgeHostOptions } from './start.js';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { sinks } from '../../state/sinks/feature.ts';
+import { streamsExtension } from '../../state/streams/api/extension.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { serviceOverrides } from '../devices/api/device-services.ts';
+import { devices } from '../devices/feature.ts';
+import type { EdgeHostOptions } from './start.ts';
 
 /**
  * The edge feature, with both of its sides. An edge is a node or cluster at a remote site, which records streams
@@ -14,10 +14,10 @@ import type { EdgeHostOptions } from './start.js';
 export const edge = defineFeature({
   name: 'edge',
   uses: [registry, sinks, streams, devices],
-  operations: () => import('./operations.js'),
+  operations: () => import('./operations.ts'),
   extensions: [
-    extend(streamsExtension, () => import('./start.js')),
-    extend(serviceOverrides, () => import('./device-requests/hub-responses.js')),
+    extend(streamsExtension, () => import('./start.ts')),
+    extend(serviceOverrides, () => import('./device-requests/hub-responses.ts')),
   ],
   // Start eagerly, because an edge must reach its hub, and the edges of a hub may call immediately.
   onJoined: async (host: FeatureHost<EdgeHostOptions>) => {

@@ -6,20 +6,20 @@
  * therefore does not identify a record. So a log begins a new generation each time it is opened, and the target stores
  * its position, the first sequence that it is missing, for each generation.
  */
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Backoff } from '../../base/time/backoff.js';
-import { retryPauseMs } from '../../base/time/retry.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Backoff } from '../../base/time/backoff.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
 import {
   type ChunkSource,
   type LocalStreams,
   singleGeneration,
   type Transfer,
-} from '../../state/streams/api/engine.js';
-import type { FoundLog } from './edge-contract.js';
-import { migrateLegacyPosition } from './legacy-position.js';
-import { createAheadOfSourceError, findPosition, generationAt, readTransfers } from './generation-transfers.js';
-import { Stoppage, type StoppageParts } from './stoppage.js';
+} from '../../state/streams/api/engine.ts';
+import type { FoundLog } from './edge-contract.ts';
+import { migrateLegacyPosition } from './legacy-position.ts';
+import { createAheadOfSourceError, findPosition, generationAt, readTransfers } from './generation-transfers.ts';
+import { Stoppage, type StoppageParts } from './stoppage.ts';
 
 /** A source stream from which another stream collects records. */
 export interface FollowedSource {

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../base/errors.js';
-import { chunkToBytes, type Transfer } from '../../state/streams/api/engine.js';
-import type { PartChannel } from './hub-connection.js';
-import type { ChunkCompressor } from './packer.js';
-import { SendWindow } from './send-window.js';
+import { ClusterError } from '../../base/errors.ts';
+import { chunkToBytes, type Transfer } from '../../state/streams/api/engine.ts';
+import type { PartChannel } from './hub-connection.ts';
+import type { ChunkCompressor } from './packer.ts';
+import { SendWindow } from './send-window.ts';
 
 export interface GenerationSenderParts {
   readonly channel: PartChannel;

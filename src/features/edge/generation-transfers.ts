@@ -8,11 +8,11 @@
  * A `Transfer` is a chunk of records of one generation, ready to be appended to the target. Its field `log` has the id
  * of the generation. The target accepts it if its position is at least `from`, and then advances to `next`.
  */
-import { must } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import type { LogBatch } from '../../io/storage/log.js';
-import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
-import type { Chunk, ChunkSource, LogGeneration, Transfer } from '../../state/streams/api/engine.js';
+import { must } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { LogBatch } from '../../io/storage/log.ts';
+import { sliceRecords } from '../../io/storage/machine/record-cursor.ts';
+import type { Chunk, ChunkSource, LogGeneration, Transfer } from '../../state/streams/api/engine.ts';
 
 /**
  * Finds the first sequence of a source log that the target stream is missing. `fetchPosition` returns the target's

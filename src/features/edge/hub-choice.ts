@@ -3,15 +3,15 @@
  * addresses. An edge node has a link to one hub node at a time. A hub node is cut off if it has lost contact with the
  * hub's Raft registry. It then cannot store records in streams with strict replication.
  */
-import { onAbort } from '../../base/abort-listener.js';
-import type { Clock } from '../../base/clock.js';
-import { readField } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
-import { endsInTime, waitFor, within } from '../../base/time/waiting.js';
-import { dialMs, type HubLink, type HubPurpose } from './hub-link.js';
-import { watchSilence } from './watch-silence.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import type { Clock } from '../../base/clock.ts';
+import { readField } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
+import { endsInTime, waitFor, within } from '../../base/time/waiting.ts';
+import { dialMs, type HubLink, type HubPurpose } from './hub-link.ts';
+import { watchSilence } from './watch-silence.ts';
 
 export interface HubChoiceDeps {
   readonly open: (addresses: readonly string[], purpose: HubPurpose) => Promise<HubLink>;

@@ -4,7 +4,7 @@
  * are sent by generation, the records that were appended to a log during one opening. A position is the first sequence
  * that the hub does not have.
  */
-import type { FeedingStream } from './source-path.js';
+import type { FeedingStream } from './source-path.ts';
 
 /** A stream that an edge offers to its hub. */
 export interface OfferedStream {

@@ -3,21 +3,21 @@
  * guest: it logs in with an account and can call the hub's edge service, but does not become a member of the hub's
  * cluster.
  */
-import { GuestLinks } from '../../cluster/link/guest-links.js';
-import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
-import type { HelloIntent } from '../../cluster/link/hello-dialer.js';
-import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
-import { resolveLinkOptions } from '../../cluster/link/link-options.js';
-import type { RsocketLink } from '../../cluster/link/rsocket-link.js';
-import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../base/errors.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { LaneCodec } from '../../io/codec/api.js';
-import { GuestContext } from '../../cluster/rpc/guest-context.js';
-import { edgeContract, type EdgeMethods } from './edge-contract.js';
-import type { ResolvedEdgeOptions } from './options.js';
-import type { LinkProbe } from './watch-silence.js';
+import { GuestLinks } from '../../cluster/link/guest-links.ts';
+import { accountNodeCapability } from '../../cluster/link/hello-acceptor.ts';
+import type { HelloIntent } from '../../cluster/link/hello-dialer.ts';
+import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.ts';
+import { resolveLinkOptions } from '../../cluster/link/link-options.ts';
+import type { RsocketLink } from '../../cluster/link/rsocket-link.ts';
+import { NodeRpc } from '../../cluster/rpc/node-rpc.ts';
+import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { LaneCodec } from '../../io/codec/api.ts';
+import { GuestContext } from '../../cluster/rpc/guest-context.ts';
+import { edgeContract, type EdgeMethods } from './edge-contract.ts';
+import type { ResolvedEdgeOptions } from './options.ts';
+import type { LinkProbe } from './watch-silence.ts';
 
 /** A link from an edge to one node of its hub. It carries only what its user sends through `client`. */
 export interface HubLink {

@@ -1,7 +1,7 @@
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../base/errors.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import type { EdgeMethods } from './edge-contract.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { EdgeMethods } from './edge-contract.ts';
 
 /**
  * Gives access to the current connection of an edge to its hub. Connections come and go, so long-lived users, such as

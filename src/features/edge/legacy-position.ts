@@ -1,8 +1,8 @@
 /** Compatibility with sources and stored positions of release 23bcc59, whose logs have no generations. */
-import { ClusterError } from '../../base/errors.js';
-import type { LocalStreams } from '../../state/streams/api/engine.js';
-import type { FoundLog } from './edge-contract.js';
-import { generationAt, skipTo } from './generation-transfers.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { LocalStreams } from '../../state/streams/api/engine.ts';
+import type { FoundLog } from './edge-contract.ts';
+import { generationAt, skipTo } from './generation-transfers.ts';
 
 interface Parts {
   readonly source: { readonly text: string };

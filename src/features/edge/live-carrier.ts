@@ -1,10 +1,10 @@
-import { CancelSource } from '../../base/cancel.js';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { waitFor } from '../../base/time/waiting.js';
-import type { SharedTable } from '../../cluster/table/api.js';
+import { CancelSource } from '../../base/cancel.ts';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { waitFor } from '../../base/time/waiting.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
 
 export interface LiveCarrierParts {
   /** Name of this node. */

@@ -3,21 +3,21 @@
  * between the two clusters while they are connected, and stores nothing. The hub's first message, `start`, lists the
  * topic patterns that may cross it.
  */
-import type { Access } from '../../cluster/access/api.js';
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.js';
-import { LiveLink, type LiveLinkParts } from './live-link.js';
-import type { EdgeMethods, FromEdge, FromHub, LiveStart } from './edge-contract.js';
-import type { CancelTimer } from '../../base/clock.js';
-import { every } from '../../base/time/every.js';
-import type { EdgeDirectory } from './directory/edge-directory.js';
-import { readStatus, sendStatus, type StatusParts } from './directory/edge-status.js';
-import { clockRequestMs, HubClock } from './outbox/hub-clock.js';
-import { OutboxReceiver } from './outbox/outbox-receiver.js';
-import { type OutboxParts, OutboxSender } from './outbox/outbox-sender.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { PushQueue } from '../../base/collections/push-queue.js';
+import type { Access } from '../../cluster/access/api.ts';
+import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.ts';
+import { LiveLink, type LiveLinkParts } from './live-link.ts';
+import type { EdgeMethods, FromEdge, FromHub, LiveStart } from './edge-contract.ts';
+import type { CancelTimer } from '../../base/clock.ts';
+import { every } from '../../base/time/every.ts';
+import type { EdgeDirectory } from './directory/edge-directory.ts';
+import { readStatus, sendStatus, type StatusParts } from './directory/edge-status.ts';
+import { clockRequestMs, HubClock } from './outbox/hub-clock.ts';
+import { OutboxReceiver } from './outbox/outbox-receiver.ts';
+import { type OutboxParts, OutboxSender } from './outbox/outbox-sender.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { PushQueue } from '../../base/collections/push-queue.ts';
 
 /**
  * Maximum number of messages queued for a slow peer. Further events are dropped, because live events are best-effort;

@@ -1,12 +1,12 @@
-import type { CancelToken } from '../../base/cancel.js';
-import { ClusterError } from '../../base/errors.js';
-import { normalizeTopic } from '../../base/topic.js';
-import type { Logger } from '../../base/logger.js';
-import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
-import type { Counter, Metrics } from '../../io/metrics/api.js';
-import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
-import type { Principal } from '../../cluster/access/principal.js';
-import type { AdaptRequest } from './api/hub-files.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { normalizeTopic } from '../../base/topic.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.ts';
+import type { Counter, Metrics } from '../../io/metrics/api.ts';
+import { errorToRefusal, type Refusal, refusalToError } from './refusal.ts';
+import type { Principal } from '../../cluster/access/principal.ts';
+import type { AdaptRequest } from './api/hub-files.ts';
 import {
   addRetainerHeader,
   addUserHeader,
@@ -15,16 +15,16 @@ import {
   isPerClusterGroup,
   viaHeader,
   withoutSystemHeaders,
-} from '../../cluster/access/system-names.js';
-import type { EdgeQuotas } from './limits/edge-quotas.js';
-import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
-import { SharedEvent } from '../../cluster/bus/event.js';
-import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';
-import type { OutboxEntry } from './outbox/outbox-messages.js';
-import type { AdmittedEvent, OutboxReceiver } from './outbox/outbox-receiver.js';
-import { edgeMetrics } from './edge-metrics.js';
-import { CommonRules } from './common-rules.js';
-import type { TopicGroups } from './topic-groups.js';
+} from '../../cluster/access/system-names.ts';
+import type { EdgeQuotas } from './limits/edge-quotas.ts';
+import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.ts';
+import { SharedEvent } from '../../cluster/bus/event.ts';
+import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.ts';
+import type { OutboxEntry } from './outbox/outbox-messages.ts';
+import type { AdmittedEvent, OutboxReceiver } from './outbox/outbox-receiver.ts';
+import { edgeMetrics } from './edge-metrics.ts';
+import { CommonRules } from './common-rules.ts';
+import type { TopicGroups } from './topic-groups.ts';
 
 /** A message of the protocol that carries events and requests over an edge link. */
 export type LiveMessage =

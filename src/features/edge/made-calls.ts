@@ -1,8 +1,8 @@
-import type { CancelToken } from '../../base/cancel.js';
-import { ClusterError } from '../../base/errors.js';
-import { PushQueue } from '../../base/collections/push-queue.js';
-import type { CallMessage, CallRequest } from './call-message.js';
-import { refusalToError } from './refusal.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { PushQueue } from '../../base/collections/push-queue.ts';
+import type { CallMessage, CallRequest } from './call-message.ts';
+import { refusalToError } from './refusal.ts';
 
 /** A call to a service on the other side. */
 export interface EdgeCall extends Pick<CallRequest, 'service' | 'method' | 'input' | 'headers' | 'timeoutMs'> {

@@ -1,9 +1,9 @@
-import { timeToText } from '../../base/date-text.js';
-import { escapeControls } from '../../base/log-text.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { nodesOf } from '../../host/operations/call-nodes.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { type EdgeInfo, edgesService, listEdgesWire } from './api/edge-info.js';
+import { timeToText } from '../../base/date-text.ts';
+import { escapeControls } from '../../base/log-text.ts';
+import { defineCommand, defineGroup } from '../../host/commands/command.ts';
+import { nodesOf } from '../../host/operations/call-nodes.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { type EdgeInfo, edgesService, listEdgesWire } from './api/edge-info.ts';
 
 const summary = 'list the edges with their state, last contact, backlog, release and devices';
 

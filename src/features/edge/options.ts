@@ -4,12 +4,12 @@
  * text (`about`).
  */
 
-import { hubAdvice, hubName } from '../../cluster/access/options.js';
-import { keyField, type KeySources, resolveKey } from '../../cluster/access/node-key.js';
-import type { Given, Resolved } from '../../config/field.js';
-import { address, converted, duration, fields, having, list, size, text } from '../../config/kinds.js';
-import { isNodeName } from '../../base/ids.js';
-import { optionError } from '../../base/option-checks.js';
+import { hubAdvice, hubName } from '../../cluster/access/options.ts';
+import { keyField, type KeySources, resolveKey } from '../../cluster/access/node-key.ts';
+import type { Given, Resolved } from '../../config/field.ts';
+import { address, converted, duration, fields, having, list, size, text } from '../../config/kinds.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { optionError } from '../../base/option-checks.ts';
 
 /** The default of `awayMax`, which a hub also assumes for an edge of 0.3.0 or earlier. */
 export const defaultAwayMaxMs = 60_000;

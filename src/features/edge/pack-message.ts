@@ -1,10 +1,10 @@
-import { readField } from '../../base/errors.js';
-import { toHeapBytes } from '../../base/heap-bytes.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { rememberBytes } from '../../io/codec/known-bytes.js';
-import { withPackedPart } from '../../io/codec/packed-parts.js';
-import { setDecodedSize } from '../../io/codec/sliced-reader.js';
-import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js';
+import { readField } from '../../base/errors.ts';
+import { toHeapBytes } from '../../base/heap-bytes.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { rememberBytes } from '../../io/codec/known-bytes.ts';
+import { withPackedPart } from '../../io/codec/packed-parts.ts';
+import { setDecodedSize } from '../../io/codec/sliced-reader.ts';
+import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.ts';
 
 /**
  * Encodes the value of a large event, request, call or response that a hub has received from an edge, before the

@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.js';
-import type { Compressor } from '../../io/codec/compressor.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Compressor } from '../../io/codec/compressor.ts';
 
 /** Chunks below this size are sent uncompressed. */
 const packedBytesMin = 512;

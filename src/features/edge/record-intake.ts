@@ -1,20 +1,20 @@
-import type { Principal } from '../../cluster/access/principal.js';
-import { isLabelSelector } from '../../cluster/access/scope.js';
-import { ClusterError } from '../../base/errors.js';
-import { LimitedLog } from '../../base/limited-log.js';
-import { SliceQueue } from '../../base/time/slices.js';
-import { shareOfHeap } from '../../base/heap-table.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { usageOf } from '../../host/node-usage.js';
-import type { LaneCodec } from '../../io/codec/api.js';
-import type { StreamSource } from '../../state/streams/api.js';
-import { type NodeStreams, prefixTopics, type Transfer } from '../../state/streams/api/engine.js';
-import { ensureDirectory, knowsLabels } from '../devices/api/follow-labels.js';
-import { callLeader } from './call-leader.js';
-import { type Screened, screenRecords } from './screen-records.js';
-import { checkSourceTopics } from './source-topics.js';
-import { edgeMetrics } from './edge-metrics.js';
+import type { Principal } from '../../cluster/access/principal.ts';
+import { isLabelSelector } from '../../cluster/access/scope.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { LimitedLog } from '../../base/limited-log.ts';
+import { SliceQueue } from '../../base/time/slices.ts';
+import { shareOfHeap } from '../../base/heap-table.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { usageOf } from '../../host/node-usage.ts';
+import type { LaneCodec } from '../../io/codec/api.ts';
+import type { StreamSource } from '../../state/streams/api.ts';
+import { type NodeStreams, prefixTopics, type Transfer } from '../../state/streams/api/engine.ts';
+import { ensureDirectory, knowsLabels } from '../devices/api/follow-labels.ts';
+import { callLeader } from './call-leader.ts';
+import { type Screened, screenRecords } from './screen-records.ts';
+import { checkSourceTopics } from './source-topics.ts';
+import { edgeMetrics } from './edge-metrics.ts';
 
 /**
  * The sender and the destination of a transfer. `sources` are the entries of the stream's definition that allow this

@@ -1,11 +1,11 @@
-import type { Payer } from '../../cluster/access/machine/quotas.js';
-import type { Usage } from '../../cluster/access/usage.js';
-import type { Clock } from '../../base/clock.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import { sleep } from '../../base/time/waiting.js';
-import type { LogBatch } from '../../io/storage/log.js';
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { cutBatch, type Transfer } from '../../state/streams/api/engine.js';
+import type { Payer } from '../../cluster/access/machine/quotas.ts';
+import type { Usage } from '../../cluster/access/usage.ts';
+import type { Clock } from '../../base/clock.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import type { LogBatch } from '../../io/storage/log.ts';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import { cutBatch, type Transfer } from '../../state/streams/api/engine.ts';
 
 /**
  * Splits a transfer (a range of stream records that an edge has sent to its hub) into smaller ones, and yields each

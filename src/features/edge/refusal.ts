@@ -1,6 +1,6 @@
-import { toSendableDetails } from '../../base/error-body.js';
-import { addMarks, type ErrorMarks, marksOf, readMarks } from '../../base/error-marks.js';
-import { ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
+import { toSendableDetails } from '../../base/error-body.ts';
+import { addMarks, type ErrorMarks, marksOf, readMarks } from '../../base/error-marks.ts';
+import { ClusterError, isErrorCode, withoutCode } from '../../base/errors.ts';
 
 /** Wire form of an error on the link between an edge and its hub. */
 export interface Refusal extends ErrorMarks {

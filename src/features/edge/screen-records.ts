@@ -1,15 +1,15 @@
-import type { Principal } from '../../cluster/access/principal.js';
-import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
-import { ByteWriter } from '../../base/bytes.js';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import { countSteps, type Sliced } from '../../base/time/slices.js';
-import { matchesPattern, topicToSegments } from '../../base/topic.js';
-import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
-import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { RecordWriter } from '../../io/storage/machine/record-writer.js';
-import type { LaneDecoder } from '../../io/codec/api.js';
-import { sharedByte } from '../../io/codec/msgpack-forms.js';
-import type { StreamSource } from '../../state/streams/api.js';
+import type { Principal } from '../../cluster/access/principal.ts';
+import { withoutSystemHeaders } from '../../cluster/access/system-names.ts';
+import { ByteWriter } from '../../base/bytes.ts';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { countSteps, type Sliced } from '../../base/time/slices.ts';
+import { matchesPattern, topicToSegments } from '../../base/topic.ts';
+import type { LogBatch, RecordBatch } from '../../io/storage/log.ts';
+import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import { RecordWriter } from '../../io/storage/machine/record-writer.ts';
+import type { LaneDecoder } from '../../io/codec/api.ts';
+import { sharedByte } from '../../io/codec/msgpack-forms.ts';
+import type { StreamSource } from '../../state/streams/api.ts';
 import {
   cutBatch,
   type RecordHead,
@@ -17,7 +17,7 @@ import {
   type Transfer,
   type ValueDecoder,
   writeRecordHead,
-} from '../../state/streams/api/engine.js';
+} from '../../state/streams/api/engine.ts';
 
 /**
  * Largest value that is decoded in one step. Larger ones are decoded in time slices and under a heap limit. Smaller

@@ -1,5 +1,5 @@
-import type { Log, LogHold } from '../../io/storage/log.js';
-import type { ChunkSource, HostedStream, LogGeneration, LocalStreams } from '../../state/streams/api/engine.js';
+import type { Log, LogHold } from '../../io/storage/log.ts';
+import type { ChunkSource, HostedStream, LogGeneration, LocalStreams } from '../../state/streams/api/engine.ts';
 
 /** Wall-clock time at which a record was appended. */
 interface SentStreamTime {

@@ -1,11 +1,11 @@
-import { CancelSource } from '../../base/cancel.js';
-import { ClusterError } from '../../base/errors.js';
-import type { RpcApi } from '../../cluster/rpc/api.js';
-import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';
-import type { CallMessage, CallRequest } from './call-message.js';
-import { errorToRefusal } from './refusal.js';
-import { viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.js';
-import type { EdgeQuotas } from './limits/edge-quotas.js';
+import { CancelSource } from '../../base/cancel.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { RpcApi } from '../../cluster/rpc/api.ts';
+import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.ts';
+import type { CallMessage, CallRequest } from './call-message.ts';
+import { errorToRefusal } from './refusal.ts';
+import { viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.ts';
+import type { EdgeQuotas } from './limits/edge-quotas.ts';
 
 /** Maximum number of concurrent calls served for one link. Further ones are refused as `overloaded`. */
 const servedMax = 1000;

@@ -3,10 +3,10 @@
  * and calls. When a new carrier connects, the connection of the previous one may be dead without the hub having
  * noticed.
  */
-import type { RsocketLink } from '../../cluster/link/rsocket-link.js';
-import { nextTurn, waitFor } from '../../base/time/waiting.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { edgeOffersContract } from './edge-contract.js';
+import type { RsocketLink } from '../../cluster/link/rsocket-link.ts';
+import { nextTurn, waitFor } from '../../base/time/waiting.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { edgeOffersContract } from './edge-contract.ts';
 
 /**
  * Time without traffic after which a link counts as dead. A healthy link is quiet for up to three seconds, and gets one

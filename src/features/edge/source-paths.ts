@@ -1,8 +1,8 @@
-import { ClusterError } from '../../base/errors.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { NodeStreams } from '../../state/streams/api/engine.js';
-import { edgeOffersContract } from './edge-contract.js';
-import type { HubPort } from './hub-port.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { NodeStreams } from '../../state/streams/api/engine.ts';
+import { edgeOffersContract } from './edge-contract.ts';
+import type { HubPort } from './hub-port.ts';
 import {
   type FeedingStream,
   findFeeding,
@@ -10,9 +10,9 @@ import {
   type FoundFeeding,
   locationToString,
   type StreamLocation,
-} from './source-path.js';
-import type { StreamDefinition } from '../../state/streams/api.js';
-import type { EdgeOffer } from './hub-connection.js';
+} from './source-path.ts';
+import type { StreamDefinition } from '../../state/streams/api.ts';
+import type { EdgeOffer } from './hub-connection.ts';
 
 /**
  * Timeout of the queries about the sources of streams. A node that does not respond is skipped, because the check for

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../base/errors.js';
-import { matchesPattern, topicToSegments } from '../../base/topic.js';
-import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import type { StreamSource } from '../../state/streams/api.js';
-import type { Transfer } from '../../state/streams/api/engine.js';
+import { ClusterError } from '../../base/errors.ts';
+import { matchesPattern, topicToSegments } from '../../base/topic.ts';
+import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import type { StreamSource } from '../../state/streams/api.ts';
+import type { Transfer } from '../../state/streams/api/engine.ts';
 
 const cachedTopicsMax = 10_000;
 

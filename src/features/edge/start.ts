@@ -1,22 +1,22 @@
-import type { Access } from '../../cluster/access/api.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { LaneCodec } from '../../io/codec/api.js';
-import type { StreamInfo } from '../../state/streams/api.js';
-import type { NodeStreams } from '../../state/streams/api/engine.js';
-import type { StreamsExtension } from '../../state/streams/api/extension.js';
-import { SourceFollowers } from './collections.js';
-import { EdgeDirectory, hasStoredEdges } from './directory/edge-directory.js';
-import type { EdgeAgent } from './edge-agent.js';
-import { edgeContract, edgeOffersContract } from './edge-contract.js';
-import { edgeHandlers } from './edge-service.js';
-import { InitialHolds, isOffered, StoredPlan } from './edge-streams.js';
-import { HubPort } from './hub-port.js';
-import type { ResolvedEdgeOptions } from './options.js';
-import { closeSilentLinks } from './silent-links.js';
-import { SourcePaths } from './source-paths.js';
-import { startEdge } from './start-edge.js';
-import { followLabels } from '../devices/api/follow-labels.js';
+import type { Access } from '../../cluster/access/api.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { LaneCodec } from '../../io/codec/api.ts';
+import type { StreamInfo } from '../../state/streams/api.ts';
+import type { NodeStreams } from '../../state/streams/api/engine.ts';
+import type { StreamsExtension } from '../../state/streams/api/extension.ts';
+import { SourceFollowers } from './collections.ts';
+import { EdgeDirectory, hasStoredEdges } from './directory/edge-directory.ts';
+import type { EdgeAgent } from './edge-agent.ts';
+import { edgeContract, edgeOffersContract } from './edge-contract.ts';
+import { edgeHandlers } from './edge-service.ts';
+import { InitialHolds, isOffered, StoredPlan } from './edge-streams.ts';
+import { HubPort } from './hub-port.ts';
+import type { ResolvedEdgeOptions } from './options.ts';
+import { closeSilentLinks } from './silent-links.ts';
+import { SourcePaths } from './source-paths.ts';
+import { startEdge } from './start-edge.ts';
+import { followLabels } from '../devices/api/follow-labels.ts';
 
 /** The node options that edges and hubs read. */
 export interface EdgeHostOptions {

@@ -1,6 +1,6 @@
-import { ClusterError, type ErrorCode } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { NodeHealth } from '../../host/node-health.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { NodeHealth } from '../../host/node-health.ts';
 
 /** Destinations to which a stoppage is reported. */
 export interface StoppageParts {

@@ -1,11 +1,11 @@
-import { ClusterError } from '../../base/errors.js';
-import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
-import type { Compressor } from '../../io/codec/compressor.js';
-import type { ChannelMessage } from './edge-contract.js';
-import type { EdgeCapacity } from './limits/edge-capacity.js';
-import type { RecordThrottle } from './record-throttle.js';
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { PushQueue } from '../../base/collections/push-queue.js';
+import { ClusterError } from '../../base/errors.ts';
+import { readChunk, type Transfer } from '../../state/streams/api/engine.ts';
+import type { Compressor } from '../../io/codec/compressor.ts';
+import type { ChannelMessage } from './edge-contract.ts';
+import type { EdgeCapacity } from './limits/edge-capacity.ts';
+import type { RecordThrottle } from './record-throttle.ts';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import { PushQueue } from '../../base/collections/push-queue.ts';
 
 /** Maximum size of a decompressed chunk: the largest record plus its head. */
 const chunkBytesMax = 17 * 1024 * 1024;

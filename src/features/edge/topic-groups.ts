@@ -1,7 +1,7 @@
-import { findTopicError } from '../../base/topic.js';
-import { isPerClusterGroup } from '../../cluster/access/system-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { type RunningRuleInfo, runningRulesOf } from '../../host/running-rules.js';
+import { findTopicError } from '../../base/topic.ts';
+import { isPerClusterGroup } from '../../cluster/access/system-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { type RunningRuleInfo, runningRulesOf } from '../../host/running-rules.ts';
 
 /** The consumer groups in this cluster that subscribe to a topic, and those that respond to its requests. */
 export interface TopicGroups {

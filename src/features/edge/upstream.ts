@@ -1,18 +1,18 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Backoff } from '../../base/time/backoff.js';
-import { retryPauseMs } from '../../base/time/retry.js';
-import { every } from '../../base/time/every.js';
-import type { Compressor } from '../../io/codec/compressor.js';
-import type { UpstreamInfo } from '../../state/streams/api.js';
-import type { Chunk } from '../../state/streams/api/engine.js';
-import type { EdgeMetrics } from './edge-metrics.js';
-import type { HubConnection, CollectedStream } from './hub-connection.js';
-import { GenerationSender } from './generation-sender.js';
-import { createAheadOfSourceError, endOfGeneration, findPosition, readTransfers } from './generation-transfers.js';
-import { ChunkCompressor } from './packer.js';
-import type { SentStream } from './sent-stream.js';
-import { Stoppage, type StoppageParts } from './stoppage.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Backoff } from '../../base/time/backoff.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
+import { every } from '../../base/time/every.ts';
+import type { Compressor } from '../../io/codec/compressor.ts';
+import type { UpstreamInfo } from '../../state/streams/api.ts';
+import type { Chunk } from '../../state/streams/api/engine.ts';
+import type { EdgeMetrics } from './edge-metrics.ts';
+import type { HubConnection, CollectedStream } from './hub-connection.ts';
+import { GenerationSender } from './generation-sender.ts';
+import { createAheadOfSourceError, endOfGeneration, findPosition, readTransfers } from './generation-transfers.ts';
+import { ChunkCompressor } from './packer.ts';
+import type { SentStream } from './sent-stream.ts';
+import { Stoppage, type StoppageParts } from './stoppage.ts';
 
 export interface UpstreamParts extends StoppageParts {
   readonly clock: Clock;

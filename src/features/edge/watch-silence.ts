@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import { onGrid } from '../../base/time/grid.js';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import { onGrid } from '../../base/time/grid.ts';
 
 /** Liveness signals of a link. */
 export interface LinkProbe {

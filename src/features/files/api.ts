@@ -1,6 +1,6 @@
-import type { Duration } from '../../config/units.js';
+import type { Duration } from '../../config/units.ts';
 
-export type { FilesOptions } from './options.js';
+export type { FilesOptions } from './options.ts';
 
 /** The files of the whole cluster. */
 export interface Files {

@@ -1,13 +1,13 @@
-import { ClusterError, readField } from '../../base/errors.js';
-import type { Secrets } from '../../base/secrets.js';
-import { createFairSerializer } from '../../base/time/serializer.js';
-import { findTenant } from '../../base/tenant-names.js';
-import { bytesToHex } from '../../io/storage/machine/log-id.js';
-import type { Registry } from '../../state/registry/api.js';
-import type { RegistryCommit, RegistryEntry } from '../../state/registry/api/registry-backend.js';
-import { nameToPath } from '../../state/registry/api/registry-checks.js';
-import type { FileInfo } from './api.js';
-import { findQuotaError, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { createFairSerializer } from '../../base/time/serializer.ts';
+import { findTenant } from '../../base/tenant-names.ts';
+import { bytesToHex } from '../../io/storage/machine/log-id.ts';
+import type { Registry } from '../../state/registry/api.ts';
+import type { RegistryCommit, RegistryEntry } from '../../state/registry/api/registry-backend.ts';
+import { nameToPath } from '../../state/registry/api/registry-checks.ts';
+import type { FileInfo } from './api.ts';
+import { findQuotaError, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.ts';
 
 /**
  * A complete file in the catalog. Its bytes are stored in a stream of their own. These stored bytes are called a

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { StreamEvent, StreamGap, StreamSettings } from '../../state/streams/api.js';
-import { EventReader, type NodeStreams } from '../../state/streams/api/engine.js';
-import { fileStreamPrefix } from './file-names.js';
-import { partBytes, type Seal } from './wires.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { StreamEvent, StreamGap, StreamSettings } from '../../state/streams/api.ts';
+import { EventReader, type NodeStreams } from '../../state/streams/api/engine.ts';
+import { fileStreamPrefix } from './file-names.ts';
+import { partBytes, type Seal } from './wires.ts';
 
 /** Number of parts and bytes that a content has so far, and its seal if it is complete. */
 export interface ContentEnd {

@@ -1,10 +1,10 @@
-import { ByteWriter } from '../../base/bytes.js';
-import { checkInteger } from '../../base/option-checks.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { DeviceServices } from '../devices/api/device-services.js';
-import { filesRef } from './files-ref.js';
-import { slicePart } from './signed-contents.js';
-import { partBytes } from './wires.js';
+import { ByteWriter } from '../../base/bytes.ts';
+import { checkInteger } from '../../base/option-checks.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { DeviceServices } from '../devices/api/device-services.ts';
+import { filesRef } from './files-ref.ts';
+import { slicePart } from './signed-contents.ts';
+import { partBytes } from './wires.ts';
 
 /**
  * Serves the requests of devices that download a file range by range over their device protocol, such as MQTT or CoAP,

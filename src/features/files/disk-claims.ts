@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.js';
-import { type DiskHeadroom, spaceForFiles } from '../../io/storage/disk-watch.js';
-import type { SpaceRequest } from './wires.js';
+import type { Clock } from '../../base/clock.ts';
+import { type DiskHeadroom, spaceForFiles } from '../../io/storage/disk-watch.ts';
+import type { SpaceRequest } from './wires.ts';
 
 /** Time after which a claim expires, because its writer may have died. */
 const claimMs = 60_000;

@@ -1,12 +1,12 @@
-import { outsideCalls } from '../../cluster/rpc/call-scope.js';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { within } from '../../base/time/waiting.js';
-import type { ContentStream } from './content-stream.js';
-import type { DiskClaims } from './disk-claims.js';
-import { fileSpaceContract, type SpaceRequest } from './wires.js';
+import { outsideCalls } from '../../cluster/rpc/call-scope.ts';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { within } from '../../base/time/waiting.ts';
+import type { ContentStream } from './content-stream.ts';
+import type { DiskClaims } from './disk-claims.ts';
+import { fileSpaceContract, type SpaceRequest } from './wires.ts';
 
 export interface DiskReserveParts {
   /** Name of this node. */

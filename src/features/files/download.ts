@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import { read } from '../../config/read.js';
-import { ClusterError } from '../../base/errors.js';
-import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
-import type { GetFileOptions } from './api.js';
-import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.js';
-import { sha256Field } from './inputs.js';
-import { callBytesMax, wires } from './wires.js';
+import { read } from '../../config/read.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
+import type { GetFileOptions } from './api.ts';
+import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.ts';
+import { sha256Field } from './inputs.ts';
+import { callBytesMax, wires } from './wires.ts';
 
 const optionNames = new Set(['offset', 'length', 'sha256', 'signal']);
 

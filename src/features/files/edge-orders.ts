@@ -1,8 +1,8 @@
-import { readField } from '../../base/errors.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { AdaptedRequest } from '../edge/api/hub-files.js';
-import { findFileUrl } from './file-url.js';
-import { filesRef } from './files-ref.js';
+import { readField } from '../../base/errors.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { AdaptedRequest } from '../edge/api/hub-files.ts';
+import { findFileUrl } from './file-url.ts';
+import { filesRef } from './files-ref.ts';
 
 /** The file to which a device command from the hub refers. */
 interface FileReference {

@@ -1,9 +1,9 @@
-import { checkInteger } from '../../base/option-checks.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { FilesForEdges } from '../edge/api/hub-files.js';
-import { filesRef } from './files-ref.js';
-import type { OpenContent } from './signed-contents.js';
-import { partBytes } from './wires.js';
+import { checkInteger } from '../../base/option-checks.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { FilesForEdges } from '../edge/api/hub-files.ts';
+import { filesRef } from './files-ref.ts';
+import type { OpenContent } from './signed-contents.ts';
+import { partBytes } from './wires.ts';
 
 /**
  * On a hub, serves an edge the files for which it has the token of a signed URL (`ticket`). `describe` returns the

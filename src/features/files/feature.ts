@@ -1,19 +1,19 @@
-import { must } from '../../base/assert.js';
-import { createLazyMethods } from '../../host/lazy-methods.js';
-import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
-import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';
-import { registry } from '../../state/registry/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { deviceServices } from '../devices/api/device-services.js';
-import { devices } from '../devices/feature.js';
-import { filesForEdges, hubAccessOf } from '../edge/api/hub-files.js';
-import { edge } from '../edge/feature.js';
-import { redirectDownloadToEdge } from './edge-orders.js';
-import { fileStreamPrefix } from './file-names.js';
-import { createFilesClient } from './files-client.js';
-import { filesRef } from './files-ref.js';
-import type { FilesHostOptions } from './options.js';
-import { fileSpaceContract, filesContract, hubCacheContract } from './wires.js';
+import { must } from '../../base/assert.ts';
+import { createLazyMethods } from '../../host/lazy-methods.ts';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.ts';
+import { tenantParts, tenantQuotas } from '../../host/tenant-part.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { deviceServices } from '../devices/api/device-services.ts';
+import { devices } from '../devices/feature.ts';
+import { filesForEdges, hubAccessOf } from '../edge/api/hub-files.ts';
+import { edge } from '../edge/feature.ts';
+import { redirectDownloadToEdge } from './edge-orders.ts';
+import { fileStreamPrefix } from './file-names.ts';
+import { createFilesClient } from './files-client.ts';
+import { filesRef } from './files-ref.ts';
+import type { FilesHostOptions } from './options.ts';
+import { fileSpaceContract, filesContract, hubCacheContract } from './wires.ts';
 
 type FilesHost = FeatureHost<FilesHostOptions>;
 
@@ -22,13 +22,13 @@ export const files = defineFeature({
   ...filesRef,
   needs: [streams],
   uses: [registry, devices, edge],
-  load: () => import('./start.js'),
-  operations: () => import('./operations.js'),
+  load: () => import('./start.ts'),
+  operations: () => import('./operations.ts'),
   extensions: [
-    extend(tenantParts, () => import('./tenant-part.js')),
-    extend(tenantQuotas, () => import('./tenant-quota.js')),
-    extend(deviceServices, () => import('./device-parts.js')),
-    extend(filesForEdges, () => import('./edge-parts.js')),
+    extend(tenantParts, () => import('./tenant-part.ts')),
+    extend(tenantQuotas, () => import('./tenant-quota.ts')),
+    extend(deviceServices, () => import('./device-parts.ts')),
+    extend(filesForEdges, () => import('./edge-parts.ts')),
   ],
   api: createFilesClient,
   onJoined: async (host: FilesHost) => {

@@ -1,4 +1,4 @@
-import { toOwnName } from '../../base/tenant-names.js';
+import { toOwnName } from '../../base/tenant-names.ts';
 
 /** Name prefix of all streams that hold the bytes of files. No stream permission gives a user access to them. */
 export const fileStreamPrefix = 'scalebus-file';

@@ -1,7 +1,7 @@
-import type { RpcApi } from '../../cluster/rpc/api.js';
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import { findRendezvous } from '../../base/rendezvous.js';
-import { toBaseName } from './file-names.js';
+import type { RpcApi } from '../../cluster/rpc/api.ts';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import { findRendezvous } from '../../base/rendezvous.ts';
+import { toBaseName } from './file-names.ts';
 
 /** Service by which a node announces the base URL of its download port, in the tag `url`. */
 export const fileUrlContract = defineService('scalebus.file-port', {

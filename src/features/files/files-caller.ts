@@ -1,10 +1,10 @@
-import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { isTransient } from '../../base/failures.js';
-import { retry, type RetryPlan } from '../../base/time/retry.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { isTransient } from '../../base/failures.ts';
+import { retry, type RetryPlan } from '../../base/time/retry.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
 
 /**
  * Access to the files service, for a program or a CLI command. A `wire` is the typed descriptor of one of its methods.

@@ -1,12 +1,12 @@
-import { ClusterError } from '../../base/errors.js';
-import { checkObject, withoutUndefined } from '../../base/option-checks.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import { checkUsable } from '../../host/running-node.js';
-import type { Files } from './api.js';
-import { type FilesCaller, callWithDeadline } from './files-caller.js';
-import { filesRef, type RunningFiles } from './files-ref.js';
-import { filesService, wires } from './wires.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkObject, withoutUndefined } from '../../base/option-checks.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import { checkUsable } from '../../host/running-node.ts';
+import type { Files } from './api.ts';
+import { type FilesCaller, callWithDeadline } from './files-caller.ts';
+import { filesRef, type RunningFiles } from './files-ref.ts';
+import { filesService, wires } from './wires.ts';
 
 /** Creates `node.files`. It calls this node if it serves files, and another one otherwise. */
 export function createFilesClient(node: FeatureHost): Files {

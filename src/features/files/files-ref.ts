@@ -1,13 +1,13 @@
-import type { FeatureRef } from '../../host/feature.js';
-import type { Files } from './api.js';
-import type { DiskClaims } from './disk-claims.js';
-import type { download } from './download.js';
-import type { FileStore } from './file-store.js';
-import type { HubCache } from './hub-cache.js';
-import type { SignedContents } from './signed-contents.js';
-import type { upload } from './upload.js';
-import type { Catalog } from './catalog.js';
-import type { Sweeper } from './sweeper.js';
+import type { FeatureRef } from '../../host/feature.ts';
+import type { Files } from './api.ts';
+import type { DiskClaims } from './disk-claims.ts';
+import type { download } from './download.ts';
+import type { FileStore } from './file-store.ts';
+import type { HubCache } from './hub-cache.ts';
+import type { SignedContents } from './signed-contents.ts';
+import type { upload } from './upload.ts';
+import type { Catalog } from './catalog.ts';
+import type { Sweeper } from './sweeper.ts';
 
 /** The file feature of a running node. */
 export interface RunningFiles {

@@ -1,24 +1,24 @@
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { hashText } from '../../base/hash.js';
-import { Listeners } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import type { Secrets } from '../../base/secrets.js';
-import { every } from '../../base/time/every.js';
-import { retryPauseMs } from '../../base/time/retry.js';
-import { createFairSerializer } from '../../base/time/serializer.js';
-import { sleep, waitUntil } from '../../base/time/waiting.js';
-import { majorityMs } from '../../base/time/cautious-time.js';
-import type { NodeStreams } from '../../state/streams/api/engine.js';
-import type { HubAccess } from '../edge/api/hub-files.js';
-import { hubCacheStreamPrefix } from './api/hub-cache-streams.js';
-import { ContentStream } from './content-stream.js';
-import type { DiskReserve } from './disk-reserve.js';
-import { isRetryable } from './files-caller.js';
-import { Lanes } from './lanes.js';
-import { verifySignedToken, createSignedToken, noContentError, parseSignedToken } from './signed-urls.js';
-import { partBytes, type Seal } from './wires.js';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { hashText } from '../../base/hash.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { every } from '../../base/time/every.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
+import { createFairSerializer } from '../../base/time/serializer.ts';
+import { sleep, waitUntil } from '../../base/time/waiting.ts';
+import { majorityMs } from '../../base/time/cautious-time.ts';
+import type { NodeStreams } from '../../state/streams/api/engine.ts';
+import type { HubAccess } from '../edge/api/hub-files.ts';
+import { hubCacheStreamPrefix } from './api/hub-cache-streams.ts';
+import { ContentStream } from './content-stream.ts';
+import type { DiskReserve } from './disk-reserve.ts';
+import { isRetryable } from './files-caller.ts';
+import { Lanes } from './lanes.ts';
+import { verifySignedToken, createSignedToken, noContentError, parseSignedToken } from './signed-urls.ts';
+import { partBytes, type Seal } from './wires.ts';
 
 export interface HubCacheDeps {
   /** Name of this node. */

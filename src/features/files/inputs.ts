@@ -1,8 +1,8 @@
-import type { Field } from '../../config/field.js';
-import { boolean, bytes, converted, count, duration, fields, text } from '../../config/kinds.js';
-import { toOwnName } from '../../base/tenant-names.js';
-import { anyText, flag, optional, required, nonNegativeInteger } from '../../host/operations/inputs.js';
-import { callBytesMax } from './wires.js';
+import type { Field } from '../../config/field.ts';
+import { boolean, bytes, converted, count, duration, fields, text } from '../../config/kinds.ts';
+import { toOwnName } from '../../base/tenant-names.ts';
+import { anyText, flag, optional, required, nonNegativeInteger } from '../../host/operations/inputs.ts';
+import { callBytesMax } from './wires.ts';
 
 /** Valid file names. They need no escaping in a URL, and cannot refer to anything outside a directory. */
 const namePattern = /^(?=.{1,200}$)\w[\w.+-]*(?:\/\w[\w.+-]*)*$/;

@@ -1,4 +1,4 @@
-import { createFairSerializer } from '../../base/time/serializer.js';
+import { createFairSerializer } from '../../base/time/serializer.ts';
 
 /**
  * Limits the number of concurrent tasks, such as file reads, to bound their memory and their work in one event loop

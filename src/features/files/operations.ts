@@ -1,14 +1,14 @@
-import { fields } from '../../config/kinds.js';
-import { base64ToBytes } from '../../base/base64.js';
-import { ClusterError } from '../../base/errors.js';
-import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.js';
-import { flag, toggle } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { unchanged } from '../../host/operations/tenant-call.js';
-import { fileToLine, signedToLines } from './commands/file-lines.js';
-import { endpointInputs as inputs, sha256Field } from './inputs.js';
-import { findOwnFile, listOfTenant, toClusterFile } from './tenant-calls.js';
-import { finishTimeoutMs, wires } from './wires.js';
+import { fields } from '../../config/kinds.ts';
+import { base64ToBytes } from '../../base/base64.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.ts';
+import { flag, toggle } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { unchanged } from '../../host/operations/tenant-call.ts';
+import { fileToLine, signedToLines } from './commands/file-lines.ts';
+import { endpointInputs as inputs, sha256Field } from './inputs.ts';
+import { findOwnFile, listOfTenant, toClusterFile } from './tenant-calls.ts';
+import { finishTimeoutMs, wires } from './wires.ts';
 
 /** Settings of the operations that read (`view`) and change (`manage`) files. `right` is the required permission. */
 const view = { right: ['view', 'files'], hasStrictQuery: true } as const;
@@ -59,7 +59,7 @@ export const operations = [
     usage: 'file get <name> [path]',
     summary: 'download a file from the cluster',
     flags: fields({ resume: flag('--resume', 'keep an interrupted download, and resume an earlier one', toggle) }),
-    run: async (work, input) => (await import('./commands/get-file.js')).getFile(work, input),
+    run: async (work, input) => (await import('./commands/get-file.ts')).getFile(work, input),
   }),
   defineOperation({
     ...manage,
@@ -110,7 +110,7 @@ export const operations = [
       resume: flag('--resume', 'keep an interrupted upload for an hour, and resume an earlier one', toggle),
     }),
     run: async (work, input) => {
-      const { putFile } = await import('./commands/put-file.js');
+      const { putFile } = await import('./commands/put-file.ts');
       // Keep the connection after Ctrl-C, so that the command can still delete the upload.
       await work.connect((connected) => putFile(connected, input), { outlastsInterrupt: true });
     },

@@ -1,6 +1,6 @@
-import type { Given, Resolved } from '../../config/field.js';
-import { address, count, fields, size, text } from '../../config/kinds.js';
-import { serverTls } from '../../io/tls/tls-fields.js';
+import type { Given, Resolved } from '../../config/field.ts';
+import { address, count, fields, size, text } from '../../config/kinds.ts';
+import { serverTls } from '../../io/tls/tls-fields.ts';
 
 /** The option `files` of a node. */
 export const filesFields = fields({

@@ -1,16 +1,16 @@
-import type { Access } from '../../cluster/access/api.js';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import type { Clock } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { findRendezvous } from '../../base/rendezvous.js';
-import type { Secrets } from '../../base/secrets.js';
-import { majorityMs } from '../../base/time/cautious-time.js';
-import type { NodeStreams } from '../../state/streams/api/engine.js';
-import { ContentStream, contentStreamPrefix } from './content-stream.js';
-import { Lanes } from './lanes.js';
-import { verifySignedToken, noContentError, parseSignedToken, type SignedToken } from './signed-urls.js';
-import { hubCacheContract, partBytes, type Seal } from './wires.js';
+import type { Access } from '../../cluster/access/api.ts';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.ts';
+import type { Clock } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { findRendezvous } from '../../base/rendezvous.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { majorityMs } from '../../base/time/cautious-time.ts';
+import type { NodeStreams } from '../../state/streams/api/engine.ts';
+import { ContentStream, contentStreamPrefix } from './content-stream.ts';
+import { Lanes } from './lanes.ts';
+import { verifySignedToken, noContentError, parseSignedToken, type SignedToken } from './signed-urls.ts';
+import { hubCacheContract, partBytes, type Seal } from './wires.ts';
 
 /** A file content that was opened with a signed token. It can be read to its end even after the token has expired. */
 export interface OpenContent extends Seal {

@@ -2,10 +2,10 @@
  * Creates and verifies the tokens of signed URLs, with which a device downloads a file without a login. A token names a
  * *content*, which is the bytes of one version of a file, and is signed with that content's own key.
  */
-import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Secrets } from '../../base/secrets.js';
-import { bytesToHex, hexInto } from '../../io/storage/machine/log-id.js';
+import { base64ToBytes, bytesToBase64 } from '../../base/base64.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { bytesToHex, hexInto } from '../../io/storage/machine/log-id.ts';
 
 /** A parsed token of a signed URL (`ticket` in the API). Its signature is not verified yet. */
 export interface SignedToken {

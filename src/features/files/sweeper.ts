@@ -1,11 +1,11 @@
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { every } from '../../base/time/every.js';
-import type { NodeStreams } from '../../state/streams/api/engine.js';
-import type { Catalog, PendingContent, StoredFile } from './catalog.js';
-import { ContentStream, contentStreamPrefix } from './content-stream.js';
-import { IdleUploads } from './machine/catalog-rules.js';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { every } from '../../base/time/every.ts';
+import type { NodeStreams } from '../../state/streams/api/engine.ts';
+import type { Catalog, PendingContent, StoredFile } from './catalog.ts';
+import { ContentStream, contentStreamPrefix } from './content-stream.ts';
+import { IdleUploads } from './machine/catalog-rules.ts';
 
 export interface SweeperParts {
   readonly catalog: Catalog;

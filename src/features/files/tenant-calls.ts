@@ -1,7 +1,7 @@
-import { findOwnName } from '../../base/tenant-names.js';
-import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
-import type { FileInfo } from './api.js';
-import type { NamedFile } from './wires.js';
+import { findOwnName } from '../../base/tenant-names.ts';
+import { readName, type TenantCall } from '../../host/operations/tenant-call.ts';
+import type { FileInfo } from './api.ts';
+import type { NamedFile } from './wires.ts';
 
 /** Converts the file name in a tenant's input to its cluster-wide form. */
 export function toClusterFile<Input extends NamedFile>(input: Input, tenant: string): Input {

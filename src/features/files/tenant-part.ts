@@ -1,11 +1,11 @@
-import { findTenant } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { TenantPart } from '../../host/tenant-part.js';
-import { registry } from '../../state/registry/feature.js';
-import { findLeaderBytes, removeStream } from '../../state/streams/api/search-streams.js';
-import { catalogRoot } from './catalog.js';
-import { contentStreamPrefix } from './content-stream.js';
-import { filesRef } from './files-ref.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { TenantPart } from '../../host/tenant-part.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { findLeaderBytes, removeStream } from '../../state/streams/api/search-streams.ts';
+import { catalogRoot } from './catalog.ts';
+import { contentStreamPrefix } from './content-stream.ts';
+import { filesRef } from './files-ref.ts';
 
 /**
  * Lists the files and uploads of tenants, for the code that measures and deletes a tenant's data. Each is reported with

@@ -1,10 +1,10 @@
-import { type Tenant, defaultFileBytes } from '../../cluster/access/tenant.js';
-import { findTenant } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { QuotaUse } from '../../host/tenant-part.js';
-import { registry } from '../../state/registry/feature.js';
-import { catalogRoot } from './catalog.js';
-import { filesRef } from './files-ref.js';
+import { type Tenant, defaultFileBytes } from '../../cluster/access/tenant.ts';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { QuotaUse } from '../../host/tenant-part.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { catalogRoot } from './catalog.ts';
+import { filesRef } from './files-ref.ts';
 
 /** Reports how much of its `fileMax` quota a tenant's files and uploads use. */
 export function createExtension(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse> {

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import { unlessAborted } from '../../base/abort-listener.js';
-import { emptyBytes } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.js';
-import { every } from '../../base/time/every.js';
-import type { FileInfo, PutFileOptions } from './api.js';
-import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.js';
-import { callBytesMax, finishTimeoutMs, type NamedUpload, wires } from './wires.js';
+import { unlessAborted } from '../../base/abort-listener.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.ts';
+import { every } from '../../base/time/every.ts';
+import type { FileInfo, PutFileOptions } from './api.ts';
+import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.ts';
+import { callBytesMax, finishTimeoutMs, type NamedUpload, wires } from './wires.ts';
 
 type Source = Uint8Array | AsyncIterable<Uint8Array>;
 

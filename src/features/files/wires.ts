@@ -3,11 +3,11 @@
  * A *content* is the bytes of one upload or file, stored in a stream of its own. A `ticket` is the token of a signed
  * URL.
  */
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import type { Duration } from '../../config/units.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
-import type { HubFile } from '../edge/api/hub-files.js';
-import type { FileInfo, SignedFile } from './api.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import type { Duration } from '../../config/units.ts';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
+import type { HubFile } from '../edge/api/hub-files.ts';
+import type { FileInfo, SignedFile } from './api.ts';
 
 /** A file is stored in records of this size. Only the last one is shorter. */
 export const partBytes: number = 256 * 1024;

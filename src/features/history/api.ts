@@ -1,5 +1,5 @@
-import type { Duration } from '../../config/units.js';
-import type { DeviceFilter, DeviceName } from '../devices/api.js';
+import type { Duration } from '../../config/units.ts';
+import type { DeviceFilter, DeviceName } from '../devices/api.ts';
 import type {
   HistoryAggregate,
   HistoryCompleteness,
@@ -9,7 +9,7 @@ import type {
   HistoryPoint,
   HistorySeries,
   HistoryValue,
-} from './api/history-data.js';
+} from './api/history-data.ts';
 
 export type {
   HistoryAggregate,
@@ -20,7 +20,7 @@ export type {
   HistoryPoint,
   HistorySeries,
   HistoryValue,
-} from './api/history-data.js';
+} from './api/history-data.ts';
 
 /**
  * The stored readings and timeline of devices. A query beyond the stated limits rejects immediately with `too-large`,

@@ -1,5 +1,5 @@
-import type { CancelToken } from '../../base/cancel.js';
-import type { HistoryStore } from './history-store.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { HistoryStore } from './history-store.ts';
 
 /** Finds the store of one history. Each version of the history's document has its own. */
 export interface StoreSource {

@@ -1,11 +1,11 @@
-import { findTenant } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { nodesOf } from '../../host/operations/call-nodes.js';
-import type { RecordedHistory } from '../devices/api/recorded-history.js';
-import { refToName } from '../devices/api/device-names.js';
-import { historyRef } from './load-history.js';
-import { nestReadings } from './query/nest-readings.js';
-import { historyService } from './wires.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { nodesOf } from '../../host/operations/call-nodes.ts';
+import type { RecordedHistory } from '../devices/api/recorded-history.ts';
+import { refToName } from '../devices/api/device-names.ts';
+import { historyRef } from './load-history.ts';
+import { nestReadings } from './query/nest-readings.ts';
+import { historyService } from './wires.ts';
 
 /** Lets `devices.history` read the history, and `devices.remove` delete it. */
 export function createExtension(host: FeatureHost): RecordedHistory {

@@ -1,14 +1,14 @@
-import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
-import { tenantParts } from '../../host/tenant-part.js';
-import { resources } from '../../state/resources/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { bridges } from '../bridges/feature.js';
-import { recordedHistory } from '../devices/api/recorded-history.js';
-import { devices } from '../devices/feature.js';
-import { createHistoryClient } from './history-client.js';
-import { historyRef } from './load-history.js';
-import type { HistoryHostOptions } from './start.js';
-import { watchOrphanedInbox } from './watch-orphaned-inbox.js';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.ts';
+import { tenantParts } from '../../host/tenant-part.ts';
+import { resources } from '../../state/resources/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { bridges } from '../bridges/feature.ts';
+import { recordedHistory } from '../devices/api/recorded-history.ts';
+import { devices } from '../devices/feature.ts';
+import { createHistoryClient } from './history-client.ts';
+import { historyRef } from './load-history.ts';
+import type { HistoryHostOptions } from './start.ts';
+import { watchOrphanedInbox } from './watch-orphaned-inbox.ts';
 
 /** Records the readings and timeline of devices. It starts with the `history` option, or with a `history` resource. */
 export const history = defineFeature({
@@ -16,13 +16,13 @@ export const history = defineFeature({
   needs: [streams],
   uses: [resources, devices, bridges],
   stops: 'storage',
-  load: () => import('./start.js'),
-  kinds: () => import('./kinds.js'),
-  documents: () => import('./kinds.js'),
-  operations: () => import('./operations.js'),
+  load: () => import('./start.ts'),
+  kinds: () => import('./kinds.ts'),
+  documents: () => import('./kinds.ts'),
+  operations: () => import('./operations.ts'),
   extensions: [
-    extend(tenantParts, () => import('./tenant-part.js')),
-    extend(recordedHistory, () => import('./device-history.js')),
+    extend(tenantParts, () => import('./tenant-part.ts')),
+    extend(recordedHistory, () => import('./device-history.ts')),
   ],
   api: createHistoryClient,
   onJoined: async (host: FeatureHost<HistoryHostOptions>) => {

@@ -1,12 +1,12 @@
-import { ClusterError } from '../../base/errors.js';
-import { checkObject, withoutUndefined } from '../../base/option-checks.js';
-import type { RpcInvokeOptions } from '../../cluster/rpc/rpc-manager.js';
-import type { HostNode } from '../../host/host-node.js';
-import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.js';
-import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
-import { checkUsable } from '../../host/running-node.js';
-import type { History } from './api.js';
-import { compactTimeoutMs, historyService, queryTimeoutMs, wires } from './wires.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkObject, withoutUndefined } from '../../base/option-checks.ts';
+import type { RpcInvokeOptions } from '../../cluster/rpc/rpc-manager.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.ts';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
+import { checkUsable } from '../../host/running-node.ts';
+import type { History } from './api.ts';
+import { compactTimeoutMs, historyService, queryTimeoutMs, wires } from './wires.ts';
 
 /** Creates `node.history`. It calls this node if it serves the histories, and another one otherwise. */
 export function createHistoryClient(node: HostNode): History {

@@ -1,12 +1,12 @@
-import type { Resolved } from '../../config/field.js';
-import { read, readDocument } from '../../config/read.js';
-import { durationToText } from '../../config/units.js';
-import { ClusterError } from '../../base/errors.js';
-import { optionError, withoutUndefined } from '../../base/option-checks.js';
-import { findTenant, toClusterName, toOwnName } from '../../base/tenant-names.js';
-import type { ResourceDocument } from '../../host/resource-kind.js';
-import { selectsNodes } from '../../state/resources/api/open-document.js';
-import type { DatabaseSettings } from './databases/options.js';
+import type { Resolved } from '../../config/field.ts';
+import { read, readDocument } from '../../config/read.ts';
+import { durationToText } from '../../config/units.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { optionError, withoutUndefined } from '../../base/option-checks.ts';
+import { findTenant, toClusterName, toOwnName } from '../../base/tenant-names.ts';
+import type { ResourceDocument } from '../../host/resource-kind.ts';
+import { selectsNodes } from '../../state/resources/api/open-document.ts';
+import type { DatabaseSettings } from './databases/options.ts';
 import {
   findInboxError,
   findSummariesError,
@@ -18,7 +18,7 @@ import {
   type NodeHistoryOption,
   defaultInboxBytes,
   defaultSummariesMs,
-} from './options.js';
+} from './options.ts';
 
 /**
  * Definition of one history, which stores the reported values and the events of the devices of some products. All names

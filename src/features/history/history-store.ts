@@ -4,16 +4,16 @@
  * the readings of one device at one time. An *entry* is an event, a command, a connect or an alarm. A *summary* has the
  * statistics of the readings of one period, from which aggregates are computed.
  */
-import type { CancelToken } from '../../base/cancel.js';
+import type { CancelToken } from '../../base/cancel.ts';
 import type {
   HistoryAggregate,
   HistoryCompleteness,
   HistoryEntry,
   HistoryEntryKind,
   HistoryPoint,
-} from './api/history-data.js';
-import type { DatabaseSettings } from './databases/options.js';
-import type { Summary } from './machine/summary.js';
+} from './api/history-data.ts';
+import type { DatabaseSettings } from './databases/options.ts';
+import type { Summary } from './machine/summary.ts';
 
 /**
  * Devices and a time range. Permissions, tenants and labels are resolved earlier, so a store sees only cluster-wide

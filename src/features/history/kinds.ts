@@ -4,21 +4,21 @@
  * delete, and to run the history.
  */
 
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { findTenant, toOwnName } from '../../base/tenant-names.js';
-import type { FeatureHost, KindContext } from '../../host/feature.js';
-import type { DataLoss, DocumentKind, RetentionLimits, ResourceKind } from '../../host/resource-kind.js';
-import { NodeClock } from '../../io/nodejs/node-clock.js';
-import { streams } from '../../state/streams/feature.js';
-import { defaultQueueSize } from '../bridges/api/queue-size.js';
-import { checkPartitionCount, listStoredCounts } from './embedded/partitions.js';
-import { documentToDefinition, type HistoryDefinition } from './history-definition.js';
-import { loadHistory } from './load-history.js';
-import type { NodeHistories } from './node-histories.js';
-import { historyResource } from './options.js';
-import { limitsToLoss } from '../../host/lowered-limits.js';
-import { durationToText, findSizeBytes, sizeToText } from '../../config/units.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { findTenant, toOwnName } from '../../base/tenant-names.ts';
+import type { FeatureHost, KindContext } from '../../host/feature.ts';
+import type { DataLoss, DocumentKind, RetentionLimits, ResourceKind } from '../../host/resource-kind.ts';
+import { NodeClock } from '../../io/nodejs/node-clock.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { defaultQueueSize } from '../bridges/api/queue-size.ts';
+import { checkPartitionCount, listStoredCounts } from './embedded/partitions.ts';
+import { documentToDefinition, type HistoryDefinition } from './history-definition.ts';
+import { loadHistory } from './load-history.ts';
+import type { NodeHistories } from './node-histories.ts';
+import { historyResource } from './options.ts';
+import { limitsToLoss } from '../../host/lowered-limits.ts';
+import { durationToText, findSizeBytes, sizeToText } from '../../config/units.ts';
 
 /**
  * Maximum number of a tenant's histories that have streams, including those whose documents were deleted. Each
@@ -125,5 +125,5 @@ async function checkStreams(
 
 async function checkDatabase(definition: HistoryDefinition, clock: Clock): Promise<void> {
   if (definition.database === undefined) return;
-  await (await import('./databases/run-database-store.js')).checkDatabase(definition, clock);
+  await (await import('./databases/run-database-store.ts')).checkDatabase(definition, clock);
 }

@@ -1,9 +1,9 @@
 /** Compatibility with nodes up to release 23bcc59, which have no history. */
-import type { Unlisten } from '../../base/listeners.js';
-import { byTag, findMissingCapability } from '../../host/capabilities.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { historyTag } from './api/legacy-tag.js';
+import type { Unlisten } from '../../base/listeners.ts';
+import { byTag, findMissingCapability } from '../../host/capabilities.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { historyTag } from './api/legacy-tag.ts';
 
 /**
  * Lists the members whose release has no history. Their reports are recorded, but they send it no commands or alarms.

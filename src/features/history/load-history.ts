@@ -1,7 +1,7 @@
-import type { FeatureHost, FeatureRef } from '../../host/feature.js';
-import { checkUsable } from '../../host/running-node.js';
-import type { History } from './api.js';
-import type { NodeHistories } from './node-histories.js';
+import type { FeatureHost, FeatureRef } from '../../host/feature.ts';
+import { checkUsable } from '../../host/running-node.ts';
+import type { History } from './api.ts';
+import type { NodeHistories } from './node-histories.ts';
 
 /** The histories of a running node. */
 export interface RunningHistories {

@@ -1,13 +1,13 @@
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { Listeners } from '../../base/listeners.js';
-import { findTenant, toOwnName } from '../../base/tenant-names.js';
-import { waitUntil } from '../../base/time/waiting.js';
-import { createCurrentStore } from './current-store.js';
-import type { HistoryDefinition } from './history-definition.js';
-import type { HistoryStore, HistoryStores, NamedStore } from './history-store.js';
-import type { RunningStore, StoreContext } from './running-store.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import { findTenant, toOwnName } from '../../base/tenant-names.ts';
+import { waitUntil } from '../../base/time/waiting.ts';
+import { createCurrentStore } from './current-store.ts';
+import type { HistoryDefinition } from './history-definition.ts';
+import type { HistoryStore, HistoryStores, NamedStore } from './history-store.ts';
+import type { RunningStore, StoreContext } from './running-store.ts';
 
 /** A history that runs on this node. */
 export interface RunningHistory extends Omit<RunningStore, 'store'> {}

@@ -2,12 +2,12 @@
  * The input fields of the `scalebus readings` and `scalebus timeline` commands and of their HTTP endpoints, and the
  * functions that convert them to requests of the history service and apply the caller's permissions.
  */
-import { choice, list } from '../../config/kinds.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { isLongInteger } from '../../base/parse-json.js';
-import { hasFields } from '../../base/value-paths.js';
-import { readPairs } from '../../host/commands/read-pairs.js';
+import { choice, list } from '../../config/kinds.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { isLongInteger } from '../../base/parse-json.ts';
+import { hasFields } from '../../base/value-paths.ts';
+import { readPairs } from '../../host/commands/read-pairs.ts';
 import {
   positiveInteger,
   anyText,
@@ -17,12 +17,12 @@ import {
   pairs as pairsOf,
   toggle,
   unchecked,
-} from '../../host/operations/inputs.js';
-import type { Requester, PermissionHolder } from '../../host/operations/operation-request.js';
-import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.js';
-import { isLong, isTooHeavy } from './intake/reading-limits.js';
-import { aggregateNames, entryKinds, fills } from './query/query-fields.js';
-import type { ScopedInput } from './wires.js';
+} from '../../host/operations/inputs.ts';
+import type { Requester, PermissionHolder } from '../../host/operations/operation-request.ts';
+import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.ts';
+import { isLong, isTooHeavy } from './intake/reading-limits.ts';
+import { aggregateNames, entryKinds, fills } from './query/query-fields.ts';
+import type { ScopedInput } from './wires.ts';
 
 const strings = list(anyText, { max: 1000 });
 

@@ -13,20 +13,20 @@
  * The first argument of a command's `run` has the CLI's connection to a node, and prints its output.
  */
 
-import { boolean, fields } from '../../config/kinds.js';
-import { defineCommand, defineGroup, type NodeCommandRuntime } from '../../host/commands/command.js';
-import { ClusterError } from '../../base/errors.js';
-import { follow, nodesOf } from '../../host/operations/call-nodes.js';
-import { flag, optional, required, toggle, unchecked } from '../../host/operations/inputs.js';
-import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';
-import type { OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { unchanged } from '../../host/operations/tenant-call.js';
-import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
-import { finishSoon } from '../../io/codec/codec-queue.js';
-import type { HistoryCompleteness, HistoryPage, HistoryPoint, HistorySelection, HistoryWrittenPoint } from './api.js';
-import { infoToLine, printQueryResult, printEntries, printPoints } from './commands/print-history.js';
-import { readingLimits } from './intake/reading-limits.js';
+import { boolean, fields } from '../../config/kinds.ts';
+import { defineCommand, defineGroup, type NodeCommandRuntime } from '../../host/commands/command.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { follow, nodesOf } from '../../host/operations/call-nodes.ts';
+import { flag, optional, required, toggle, unchecked } from '../../host/operations/inputs.ts';
+import { itemEvents, type Live, liveItems } from '../../host/operations/live.ts';
+import type { OperationRequest, RelayRequest } from '../../host/operations/operation-request.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { unchanged } from '../../host/operations/tenant-call.ts';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
+import { finishSoon } from '../../io/codec/codec-queue.ts';
+import type { HistoryCompleteness, HistoryPage, HistoryPoint, HistorySelection, HistoryWrittenPoint } from './api.ts';
+import { infoToLine, printQueryResult, printEntries, printPoints } from './commands/print-history.ts';
+import { readingLimits } from './intake/reading-limits.ts';
 import {
   entryInputs,
   importInputs,
@@ -41,8 +41,8 @@ import {
   toRemovedRange,
   withAllowedKinds,
   withLongIntegers,
-} from './operation-inputs.js';
-import { type HistoryRow, listRowsInSlices } from './query/result-rows.js';
+} from './operation-inputs.ts';
+import { type HistoryRow, listRowsInSlices } from './query/result-rows.ts';
 import {
   listOfTenant,
   removeOfTenant,
@@ -53,8 +53,8 @@ import {
   toOwnEntries,
   toOwnPoints,
   writeOfTenant,
-} from './tenant-calls.js';
-import { compactTimeoutMs, historyService, queryTimeoutMs, wires } from './wires.js';
+} from './tenant-calls.ts';
+import { compactTimeoutMs, historyService, queryTimeoutMs, wires } from './wires.ts';
 
 const view = { right: ['view', 'devices'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'devices'], hasStrictQuery: true } as const;
@@ -141,7 +141,7 @@ export const operations = [
       localTimes: flag('--local-times', 'in CSV, write the times as they are in --zone, with their offset', toggle),
     }),
     run: async (runtime, { file, wide, localTimes, ...input }) => {
-      const { exportReadings } = await import('./commands/export-readings.js');
+      const { exportReadings } = await import('./commands/export-readings.ts');
       // Do not stop at the current time, because the clock of a device can be ahead.
       const query = { from: 0, to: readingLimits.timeMsMax, ...toQuery(input) };
       await exportReadings(runtime, { path: file, wide, localTimes, zone: input.zone }, () =>
@@ -174,7 +174,7 @@ export const operations = [
     flags: fields(importInputs),
     run: async (work, { file, ...flags }) => {
       await work.require(historyService);
-      const { importReadings } = await import('./commands/import-readings.js');
+      const { importReadings } = await import('./commands/import-readings.ts');
       const timeoutMs = timeoutOf(work, queryTimeoutMs);
       await importReadings(work, file, flags, (request) => work.call(wires.write, request, { timeoutMs }));
     },

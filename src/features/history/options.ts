@@ -3,10 +3,10 @@
  * external database, reports are first recorded in a stream, the *inbox*, and are then compacted into long-term
  * storage.
  */
-import type { Given, Resolved } from '../../config/field.js';
-import { boolean, converted, count, duration, either, fields, list, size, text } from '../../config/kinds.js';
-import { durationToText } from '../../config/units.js';
-import { databaseFields } from './databases/options.js';
+import type { Given, Resolved } from '../../config/field.ts';
+import { boolean, converted, count, duration, either, fields, list, size, text } from '../../config/kinds.ts';
+import { durationToText } from '../../config/units.ts';
+import { databaseFields } from './databases/options.ts';
 
 /** Valid history names. They are short, because they are part of stream names. */
 export const historyName = { pattern: /^\w[\w-]{0,39}$/, expected: '1 to 40 letters, digits, "_" or "-"' };

@@ -1,10 +1,10 @@
-import { CancelSource } from '../../base/cancel.js';
-import { errorText, readField, withoutCode } from '../../base/errors.js';
-import { isTransient } from '../../base/failures.js';
-import type { Backoff } from '../../base/time/backoff.js';
-import { retryWhile } from '../../base/time/retry.js';
-import { healthOf } from '../../host/node-health.js';
-import type { HostNode } from '../../host/host-node.js';
+import { CancelSource } from '../../base/cancel.ts';
+import { errorText, readField, withoutCode } from '../../base/errors.ts';
+import { isTransient } from '../../base/failures.ts';
+import type { Backoff } from '../../base/time/backoff.ts';
+import { retryWhile } from '../../base/time/retry.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { HostNode } from '../../host/host-node.ts';
 
 /** Handle of a start that is retried until it succeeds. */
 export interface RetriedStart {

@@ -1,5 +1,5 @@
-import type { HistoryDefinition } from './history-definition.js';
-import type { HistoryStore } from './history-store.js';
+import type { HistoryDefinition } from './history-definition.ts';
+import type { HistoryStore } from './history-store.ts';
 
 /** The definition of a history, as its store gets it. */
 export interface StoreContext extends HistoryDefinition {

@@ -1,12 +1,12 @@
-import { cancelOf } from '../../cluster/rpc/cancel-of.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { hasDirectory } from '../devices/api/device-attributes.js';
-import { loadDevices } from '../devices/api/directory.js';
-import { productsOf } from '../devices/api/node-products.js';
-import type { HistoryStores } from './history-store.js';
-import { HistoryQueries } from './query/history-queries.js';
-import { findOlderNodes, describeOlderNodes, watchOlderNodes } from './legacy-nodes.js';
-import { historyContract } from './wires.js';
+import { cancelOf } from '../../cluster/rpc/cancel-of.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { hasDirectory } from '../devices/api/device-attributes.ts';
+import { loadDevices } from '../devices/api/directory.ts';
+import { productsOf } from '../devices/api/node-products.ts';
+import type { HistoryStores } from './history-store.ts';
+import { HistoryQueries } from './query/history-queries.ts';
+import { findOlderNodes, describeOlderNodes, watchOlderNodes } from './legacy-nodes.ts';
+import { historyContract } from './wires.ts';
 
 /** Registers the history service on this node, until `stop` is called on the result. */
 export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop(): void } {

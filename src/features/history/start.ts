@@ -1,18 +1,18 @@
-import { replicationFactorOf } from '../../host/replication-factor.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import { historyNotesOf } from '../devices/api/history-notes.js';
-import { stopEdgeUploads } from './databases/collect-edges.js';
-import { replacedBridgesOf } from './databases/replaced-bridges.js';
-import { toEmbeddedSettings } from './embedded/embedded-settings.js';
-import { runPartitions } from './embedded/run-partitions.js';
-import { findNodeDefinition } from './history-definition.js';
-import { retryStart } from './retry-start.js';
-import type { RunningHistories } from './load-history.js';
-import { NodeHistories } from './node-histories.js';
-import type { NodeHistoryOption } from './options.js';
-import type { RunningStore, StoreContext } from './running-store.js';
-import { serveHistory } from './serve-history.js';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import { historyNotesOf } from '../devices/api/history-notes.ts';
+import { stopEdgeUploads } from './databases/collect-edges.ts';
+import { replacedBridgesOf } from './databases/replaced-bridges.ts';
+import { toEmbeddedSettings } from './embedded/embedded-settings.ts';
+import { runPartitions } from './embedded/run-partitions.ts';
+import { findNodeDefinition } from './history-definition.ts';
+import { retryStart } from './retry-start.ts';
+import type { RunningHistories } from './load-history.ts';
+import { NodeHistories } from './node-histories.ts';
+import type { NodeHistoryOption } from './options.ts';
+import type { RunningStore, StoreContext } from './running-store.ts';
+import { serveHistory } from './serve-history.ts';
 
 /** The node options that this feature reads. */
 export interface HistoryHostOptions {
@@ -63,7 +63,7 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
 /** Starts the store of a history on this node. Nothing stays open if it fails. */
 async function runStore(host: FeatureHost, context: StoreContext): Promise<RunningStore> {
   if (context.database !== undefined) {
-    return (await import('./databases/run-database-store.js')).runDatabaseStore(host, context);
+    return (await import('./databases/run-database-store.ts')).runDatabaseStore(host, context);
   }
   // The history uses the embedded storage, but its previous definition may have named an external database. In that
   // case, stop collecting the data of edges (nodes at remote sites) for that database.

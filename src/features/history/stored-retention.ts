@@ -1,7 +1,7 @@
-import { dataOwnersOf } from '../../host/data-owners.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { HistoryRetention } from './embedded/machine/plan-job.js';
-import type { HistoryDefinition } from './history-definition.js';
+import { dataOwnersOf } from '../../host/data-owners.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { HistoryRetention } from './embedded/machine/plan-job.ts';
+import type { HistoryDefinition } from './history-definition.ts';
 
 /**
  * Returns how long a history must currently store its data, which can be longer than its settings say. When a user

@@ -3,12 +3,12 @@
  * and histories, which are stored cluster-wide with the tenant's prefix. These functions add the prefix to requests,
  * and remove it from responses.
  */
-import { readField } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { toJson } from '../../base/plain-json.js';
-import { findOwnName, toClusterName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
-import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
-import type { DeviceName } from '../devices/api.js';
+import { readField } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { findOwnName, toClusterName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
+import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.ts';
+import type { DeviceName } from '../devices/api.ts';
 import type {
   HistoryAnswer,
   HistoryCompleteness,
@@ -20,8 +20,8 @@ import type {
   HistoryPoint,
   HistoryRange,
   HistoryWrittenPoint,
-} from './api.js';
-import type { ScopedInput, WriteRequest, WriteResult } from './wires.js';
+} from './api.ts';
+import type { ScopedInput, WriteRequest, WriteResult } from './wires.ts';
 
 /**
  * Converts the names in a tenant's query to their cluster-wide form. The service restricts it to the histories of

@@ -1,8 +1,8 @@
-import { findTenant } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { TenantPart } from '../../host/tenant-part.js';
-import { searchStreams } from '../../state/streams/api/search-streams.js';
-import { readStreamName } from './embedded/partitions.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { TenantPart } from '../../host/tenant-part.ts';
+import { searchStreams } from '../../state/streams/api/search-streams.ts';
+import { readStreamName } from './embedded/partitions.ts';
 
 /**
  * The history's implementation of the extension point `tenantParts`.

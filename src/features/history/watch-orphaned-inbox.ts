@@ -1,10 +1,10 @@
-import type { CancelTimer } from '../../base/clock.js';
-import { partitionName } from '../../base/partition.js';
-import { onGrid } from '../../base/time/grid.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { nodeHistoryName } from './options.js';
+import type { CancelTimer } from '../../base/clock.ts';
+import { partitionName } from '../../base/partition.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { nodeHistoryName } from './options.ts';
 
 const inbox = `history.${nodeHistoryName}.inbox`;
 const periodMs = 30_000;

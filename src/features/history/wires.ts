@@ -2,11 +2,11 @@
  * The RPC contract of the history service, through which programs, the CLI and the console query and correct the stored
  * data of devices. A *wire* is the typed descriptor of one method. A *point* has the values of one device at one time.
  */
-import { call, stream } from '../../cluster/rpc/contract.js';
-import { ClusterError } from '../../base/errors.js';
-import { byMethod, findCapable } from '../../host/capabilities.js';
-import { contractOf, defineWire, idempotent, type Wire } from '../../host/operations/wire.js';
-import type { DeviceName } from '../devices/api.js';
+import { call, stream } from '../../cluster/rpc/contract.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { byMethod, findCapable } from '../../host/capabilities.ts';
+import { contractOf, defineWire, idempotent, type Wire } from '../../host/operations/wire.ts';
+import type { DeviceName } from '../devices/api.ts';
 import type {
   HistoryAnswer,
   HistoryCorrected,
@@ -21,7 +21,7 @@ import type {
   HistoryRemovedRange,
   HistorySelection,
   HistoryWrittenPoint,
-} from './api.js';
+} from './api.ts';
 
 /**
  * The input of a method as it is sent. A caller that acts for a user adds the devices that the user may access

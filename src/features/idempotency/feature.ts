@@ -1,6 +1,6 @@
-import { defineFeature, type Feature } from '../../host/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import type { StoredResponses } from './stored-responses.js';
+import { defineFeature, type Feature } from '../../host/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import type { StoredResponses } from './stored-responses.ts';
 
 /**
  * Stores the responses of calls with an idempotency key in the registry, and replays them to retries. The first such
@@ -10,7 +10,7 @@ export const idempotency: Feature<StoredResponses, unknown, unknown> = defineFea
   name: 'idempotency',
   uses: [registry],
   startsWhileDraining: true,
-  load: () => import('./start.js'),
+  load: () => import('./start.ts'),
   // The responses are stored in the registry, so wait until the node has one. From then on, the RPC server passes every
   // call with an idempotency key to this callback.
   onJoined: async (host) =>

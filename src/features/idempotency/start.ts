@@ -1,6 +1,6 @@
-import type { FeatureHost } from '../../host/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { StoredResponses } from './stored-responses.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { StoredResponses } from './stored-responses.ts';
 
 export function start(host: FeatureHost): StoredResponses {
   const { environment, name: node, clusterParts } = host;

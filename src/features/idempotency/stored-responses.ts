@@ -2,35 +2,35 @@ import { lastValueFrom } from 'rxjs/internal/lastValueFrom';
 import { Observable } from 'rxjs/internal/Observable';
 import { takeUntil } from 'rxjs/internal/operators/takeUntil';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { userHeader, viaHeader } from '../../cluster/access/system-names.js';
-import type { Contexts } from '../../cluster/rpc/context-types.js';
-import { metaHeader, readMeta } from '../../cluster/rpc/context-meta.js';
-import type { KeyedCall } from '../../cluster/rpc/idempotency-key.js';
-import { isNotExecuted } from '../../cluster/rpc/not-executed.js';
-import { findMarksAtServer } from '../../cluster/rpc/server-errors.js';
-import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
-import { onAbort, unlessAborted } from '../../base/abort-listener.js';
-import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
-import { emptyBytes } from '../../base/bytes.js';
-import { after } from '../../base/clock.js';
-import { findDataError, isPlainObject } from '../../base/data.js';
-import { readErrorBody, writeErrorBody } from '../../base/error-body.js';
-import { addMarks, marksOf } from '../../base/error-marks.js';
-import { ClusterError, readField, withoutCode } from '../../base/errors.js';
-import { hashText } from '../../base/hash.js';
-import { hasToJson } from '../../base/instances.js';
-import { LimitedLog } from '../../base/limited-log.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { retryPauseMs } from '../../base/time/retry.js';
-import { sleep } from '../../base/time/waiting.js';
-import { cautiousMs } from '../../base/time/cautious-time.js';
-import type { NodeEnvironment } from '../../host/environment.js';
-import { toEncodable } from '../../io/codec/data-codec.js';
-import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { encodeInstance, findClassOf } from '../../io/codec/register-class.js';
-import type { Registry } from '../../state/registry/api.js';
-import type { RegistryCommit } from '../../state/registry/api/registry-backend.js';
-import { idempotencyMetrics } from './idempotency-metrics.js';
+import { userHeader, viaHeader } from '../../cluster/access/system-names.ts';
+import type { Contexts } from '../../cluster/rpc/context-types.ts';
+import { metaHeader, readMeta } from '../../cluster/rpc/context-meta.ts';
+import type { KeyedCall } from '../../cluster/rpc/idempotency-key.ts';
+import { isNotExecuted } from '../../cluster/rpc/not-executed.ts';
+import { findMarksAtServer } from '../../cluster/rpc/server-errors.ts';
+import { isPlainDataSchema } from '../../cluster/rpc/plain-data.ts';
+import { onAbort, unlessAborted } from '../../base/abort-listener.ts';
+import { base64ToBytes, bytesToBase64 } from '../../base/base64.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after } from '../../base/clock.ts';
+import { findDataError, isPlainObject } from '../../base/data.ts';
+import { readErrorBody, writeErrorBody } from '../../base/error-body.ts';
+import { addMarks, marksOf } from '../../base/error-marks.ts';
+import { ClusterError, readField, withoutCode } from '../../base/errors.ts';
+import { hashText } from '../../base/hash.ts';
+import { hasToJson } from '../../base/instances.ts';
+import { LimitedLog } from '../../base/limited-log.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { cautiousMs } from '../../base/time/cautious-time.ts';
+import type { NodeEnvironment } from '../../host/environment.ts';
+import { toEncodable } from '../../io/codec/data-codec.ts';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
+import { encodeInstance, findClassOf } from '../../io/codec/register-class.ts';
+import type { Registry } from '../../state/registry/api.ts';
+import type { RegistryCommit } from '../../state/registry/api/registry-backend.ts';
+import { idempotencyMetrics } from './idempotency-metrics.ts';
 import {
   type Attempt,
   Bucket,
@@ -39,8 +39,8 @@ import {
   outcomeBytesMax,
   type Step,
   toClaimPath,
-} from './machine/bucket.js';
-import { toCanonicalString } from './canonical-string.js';
+} from './machine/bucket.ts';
+import { toCanonicalString } from './canonical-string.ts';
 
 export interface StoredResponsesDeps extends Pick<NodeEnvironment, 'clock' | 'secrets' | 'logger' | 'metrics'> {
   readonly node: string;

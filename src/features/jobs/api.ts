@@ -4,14 +4,14 @@
  * run while no other attempt may take it. A proxy is a definition of a job through which a node passes attempts to a
  * worker in another process.
  */
-import type { ErrorRecord } from '../../base/error-record.js';
-import type { RegistryCondition } from '../../state/registry/api/registry-backend.js';
-import type { JobContract } from './define-job.js';
-import type { JobListState } from './job-states.js';
-import type { JobListOptions, JobOptions, JobTime, JobWaitOptions } from './options.js';
+import type { ErrorRecord } from '../../base/error-record.ts';
+import type { RegistryCondition } from '../../state/registry/api/registry-backend.ts';
+import type { JobContract } from './define-job.ts';
+import type { JobListState } from './job-states.ts';
+import type { JobListOptions, JobOptions, JobTime, JobWaitOptions } from './options.ts';
 
-export type { JobListState } from './job-states.js';
-export type { JobListOptions, JobOptions, JobTime, JobWaitOptions } from './options.js';
+export type { JobListState } from './job-states.ts';
+export type { JobListOptions, JobOptions, JobTime, JobWaitOptions } from './options.ts';
 
 /** One attempt of a run, as its handler sees it. */
 export interface JobRun<Input = unknown> {

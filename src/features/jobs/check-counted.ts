@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import type { JobSummary } from './api.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { JobSummary } from './api.ts';
 
 /**
  * Throws if a summary has an `error` instead of the counts of its runs, because a program would take that job for

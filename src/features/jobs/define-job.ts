@@ -1,7 +1,7 @@
-import { checkSchemas } from '../../cluster/rpc/contract.js';
-import type { checkValue } from '../../cluster/rpc/serving/schema-check.js';
-import { checkOptionNames } from '../../base/option-checks.js';
-import { checkName } from '../../base/stored-values.js';
+import { checkSchemas } from '../../cluster/rpc/contract.ts';
+import type { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
+import { checkOptionNames } from '../../base/option-checks.ts';
+import { checkName } from '../../base/stored-values.ts';
 
 type AnySchema = Parameters<typeof checkValue>[0];
 type Schema<In, Out> = AnySchema & {

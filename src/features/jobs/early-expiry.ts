@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import { WindowLimit } from '../../base/time/rate-limit.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { WindowLimit } from '../../base/time/rate-limit.ts';
 
 const hourMs = 3_600_000;
 

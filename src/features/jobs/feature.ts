@@ -1,12 +1,12 @@
-import { ClusterError } from '../../base/errors.js';
-import { createLazyMethods } from '../../host/lazy-methods.js';
-import { defineFeature, type Feature } from '../../host/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import type { ActiveJobRun, JobOptions, Jobs } from './api.js';
-import type { JobContract } from './define-job.js';
-import type { NodeJobs } from './node-jobs.js';
-import { serveJobs } from './serve-jobs.js';
+import { ClusterError } from '../../base/errors.ts';
+import { createLazyMethods } from '../../host/lazy-methods.ts';
+import { defineFeature, type Feature } from '../../host/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import type { ActiveJobRun, JobOptions, Jobs } from './api.ts';
+import type { JobContract } from './define-job.ts';
+import type { NodeJobs } from './node-jobs.ts';
+import { serveJobs } from './serve-jobs.ts';
 
 /** Work that runs on one node at a time, either on a schedule or once for each id. */
 export const jobs: Feature<NodeJobs, Jobs, { readonly drainMs: number }> = defineFeature({
@@ -15,8 +15,8 @@ export const jobs: Feature<NodeJobs, Jobs, { readonly drainMs: number }> = defin
   // Stops before the other features, which running handlers may still use.
   stops: 'first',
   startsWhileDraining: true,
-  load: () => import('./start.js'),
-  operations: () => import('./operations.js'),
+  load: () => import('./start.ts'),
+  operations: () => import('./operations.ts'),
   api: (host): Jobs => ({
     ...createLazyMethods(
       (): Promise<Jobs> => host.use(jobs),

@@ -8,29 +8,29 @@
  * The record of a run stores the numbers of attempts, failures and handovers. The losses are the difference: `attempt -
  * failures - handovers`.
  */
-import { toStringMap } from '../../cluster/rpc/context-meta.js';
-import { retryWhile } from '../../base/time/retry.js';
-import { runOutside } from '../../io/nodejs/async-context.js';
-import { checkValue } from '../../cluster/rpc/serving/schema-check.js';
-import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
-import { after } from '../../base/clock.js';
-import { onAbort } from '../../base/abort-listener.js';
-import { thrownToFields } from '../../base/handler-bugs.js';
-import { type ErrorRecord, toErrorRecord } from '../../base/error-record.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import type { ActiveJobRun, ProxyRun } from './api.js';
-import { codeToResultError, DiscardedResult } from './api/machine/discarded-result.js';
-import { findRequestedRetry, type RetryTime } from './api/job-errors.js';
-import type { RegistryCondition } from '../../state/registry/api/registry-backend.js';
-import type { RegistrySession } from '../../state/registry/api.js';
-import type { JobContext } from './job-context.js';
-import { countLosses, type EndedRecord, type RunChange, type RunRecord, withLease } from './machine/run-records.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { headToRun } from './job-records.js';
-import type { RunHead } from './machine/job-queue.js';
-import { isolationMs } from './machine/probation.js';
-import { readJobValue, resultToJobValue, toJobValue } from './job-values.js';
+import { toStringMap } from '../../cluster/rpc/context-meta.ts';
+import { retryWhile } from '../../base/time/retry.ts';
+import { runOutside } from '../../io/nodejs/async-context.ts';
+import { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
+import { isPlainDataSchema } from '../../cluster/rpc/plain-data.ts';
+import { after } from '../../base/clock.ts';
+import { onAbort } from '../../base/abort-listener.ts';
+import { thrownToFields } from '../../base/handler-bugs.ts';
+import { type ErrorRecord, toErrorRecord } from '../../base/error-record.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import type { ActiveJobRun, ProxyRun } from './api.ts';
+import { codeToResultError, DiscardedResult } from './api/machine/discarded-result.ts';
+import { findRequestedRetry, type RetryTime } from './api/job-errors.ts';
+import type { RegistryCondition } from '../../state/registry/api/registry-backend.ts';
+import type { RegistrySession } from '../../state/registry/api.ts';
+import type { JobContext } from './job-context.ts';
+import { countLosses, type EndedRecord, type RunChange, type RunRecord, withLease } from './machine/run-records.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { headToRun } from './job-records.ts';
+import type { RunHead } from './machine/job-queue.ts';
+import { isolationMs } from './machine/probation.ts';
+import { readJobValue, resultToJobValue, toJobValue } from './job-values.ts';
 
 /** Grace period for an aborted handler to end before its run is released. */
 export const abortGraceMs = 2000;

@@ -1,11 +1,11 @@
-import type { WarningLog } from '../../base/warning-log.js';
-import type { ActiveJobRun, ProxyRun } from './api.js';
-import type { JobContract } from './define-job.js';
-import type { JobPaths } from './job-records.js';
-import type { JobSettings } from './job-settings.js';
-import type { RunIsolation } from './machine/probation.js';
-import type { JobStore } from './job-store.js';
-import type { JobsDeps } from './job-deps.js';
+import type { WarningLog } from '../../base/warning-log.ts';
+import type { ActiveJobRun, ProxyRun } from './api.ts';
+import type { JobContract } from './define-job.ts';
+import type { JobPaths } from './job-records.ts';
+import type { JobSettings } from './job-settings.ts';
+import type { RunIsolation } from './machine/probation.ts';
+import type { JobStore } from './job-store.ts';
+import type { JobsDeps } from './job-deps.ts';
 
 /**
  * The state and dependencies that the worker of a job shares with its attempts. The worker is the object that runs one

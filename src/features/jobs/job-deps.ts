@@ -1,9 +1,9 @@
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { Registry } from '../../state/registry/api.js';
-import type { QueueCalls } from './stream/queue-calls.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { NodeContexts } from '../../cluster/rpc/node-contexts.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { Registry } from '../../state/registry/api.ts';
+import type { QueueCalls } from './stream/queue-calls.ts';
 
 /** The dependencies that all jobs of a node share. */
 export interface JobsDeps {

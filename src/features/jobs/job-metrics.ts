@@ -1,5 +1,5 @@
-import type { Counter, Metrics } from '../../io/metrics/api.js';
-import { declareCounter } from '../../io/metrics/declared-metric.js';
+import type { Counter, Metrics } from '../../io/metrics/api.ts';
+import { declareCounter } from '../../io/metrics/declared-metric.ts';
 
 export const jobMetrics = {
   /** The outcome is `done`, `failed`, `retried` or `aborted`. */

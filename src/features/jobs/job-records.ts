@@ -3,14 +3,14 @@
  * until it is done or failed, and then ended. Its record is the stored JSON. Its head is the queue's small entry for
  * it, whose `body` is that JSON. Its key is its id, escaped for use in a path.
  */
-import { type ErrorRecord, toErrorRecord } from '../../base/error-record.js';
-import { ClusterError } from '../../base/errors.js';
-import { hashText } from '../../base/hash.js';
-import type { JobInfo, JobStatus } from './api.js';
-import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
-import { nameToPath } from '../../state/registry/api/registry-checks.js';
-import { readJobValue, showJobValue } from './job-values.js';
-import { isEndedState, type RunHead } from './machine/job-queue.js';
+import { type ErrorRecord, toErrorRecord } from '../../base/error-record.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { hashText } from '../../base/hash.ts';
+import type { JobInfo, JobStatus } from './api.ts';
+import type { RegistryWrite } from '../../state/registry/api/registry-backend.ts';
+import { nameToPath } from '../../state/registry/api/registry-checks.ts';
+import { readJobValue, showJobValue } from './job-values.ts';
+import { isEndedState, type RunHead } from './machine/job-queue.ts';
 import {
   type EndedRecord,
   findEnded,
@@ -19,7 +19,7 @@ import {
   readTimes,
   recordToText,
   type RunRecord,
-} from './machine/run-records.js';
+} from './machine/run-records.ts';
 
 /** The registry path below which all jobs have their keys. */
 export const jobsRoot = '/jobs';

@@ -1,12 +1,12 @@
 import { Cron } from 'croner';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { optionError } from '../../base/option-checks.js';
-import type { Clock } from '../../base/clock.js';
-import { isFarAhead } from '../../base/time/cautious-time.js';
-import type { JobQueue } from './machine/job-queue.js';
-import { maySchedule } from './machine/job-rules.js';
-import { createRun, type RunRecord, type ScheduleRecord } from './machine/run-records.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { optionError } from '../../base/option-checks.ts';
+import type { Clock } from '../../base/clock.ts';
+import { isFarAhead } from '../../base/time/cautious-time.ts';
+import type { JobQueue } from './machine/job-queue.ts';
+import { maySchedule } from './machine/job-rules.ts';
+import { createRun, type RunRecord, type ScheduleRecord } from './machine/run-records.ts';
 
 /** The changes that a schedule requires now. `record` and `run` must be stored atomically. */
 export interface ScheduleStep {

@@ -1,10 +1,10 @@
-import { ClusterError } from '../../base/errors.js';
-import type { Retry } from '../../base/time/backoff.js';
-import type { Resolved } from '../../config/field.js';
-import { read } from '../../config/read.js';
-import { JobSchedule } from './job-schedule.js';
-import type { ClaimLimits } from './machine/job-rules.js';
-import { jobFields, type JobOptions } from './options.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Retry } from '../../base/time/backoff.ts';
+import type { Resolved } from '../../config/field.ts';
+import { read } from '../../config/read.ts';
+import { JobSchedule } from './job-schedule.ts';
+import type { ClaimLimits } from './machine/job-rules.ts';
+import { jobFields, type JobOptions } from './options.ts';
 
 /** The validated options of a job, with defaults applied. */
 export interface JobSettings extends Required<

@@ -1,19 +1,19 @@
 import type { Observable } from 'rxjs';
 import { share } from 'rxjs/internal/operators/share';
-import { onAbort } from '../../base/abort-listener.js';
-import { markAsMayHaveRun, ClusterError } from '../../base/errors.js';
-import type { RegistryEvent } from '../../state/registry/api.js';
-import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
-import type { JobsDeps } from './job-deps.js';
-import { headToEnded, idToKey, type JobPaths, requireKnownFormat } from './job-records.js';
-import type { JobListState } from './job-states.js';
-import { isEndedState, lastScheduledKey, type RunHead, type RunQuery } from './machine/job-queue.js';
-import { isEndedRecord, recordToText, type RunChange, scheduledKey } from './machine/run-records.js';
-import { IsolationTracker } from './machine/isolation-tracker.js';
-import { EndedCleaner } from './registry/ended-cleaner.js';
-import { findEndedHead } from './registry/job-board.js';
-import { RegistryRuns } from './registry/registry-runs.js';
-import { StreamRuns } from './stream/stream-runs.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import { markAsMayHaveRun, ClusterError } from '../../base/errors.ts';
+import type { RegistryEvent } from '../../state/registry/api.ts';
+import type { RegistryEntry } from '../../state/registry/api/registry-backend.ts';
+import type { JobsDeps } from './job-deps.ts';
+import { headToEnded, idToKey, type JobPaths, requireKnownFormat } from './job-records.ts';
+import type { JobListState } from './job-states.ts';
+import { isEndedState, lastScheduledKey, type RunHead, type RunQuery } from './machine/job-queue.ts';
+import { isEndedRecord, recordToText, type RunChange, scheduledKey } from './machine/run-records.ts';
+import { IsolationTracker } from './machine/isolation-tracker.ts';
+import { EndedCleaner } from './registry/ended-cleaner.ts';
+import { findEndedHead } from './registry/job-board.ts';
+import { RegistryRuns } from './registry/registry-runs.ts';
+import { StreamRuns } from './stream/stream-runs.ts';
 
 /**
  * Number of runs that this node starts before it requests the job's move to a stream. A job's workers request the move

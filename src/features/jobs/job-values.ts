@@ -1,12 +1,12 @@
-import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
-import { ClusterError } from '../../base/errors.js';
-import { findJsonError } from '../../base/json-data.js';
-import { toJson } from '../../base/plain-json.js';
-import { utf8Length } from '../../base/text.js';
-import { wrapInstance } from '../../io/codec/class-envelope.js';
-import { toEncodable } from '../../io/codec/data-codec.js';
-import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { findClassOf } from '../../io/codec/register-class.js';
+import { base64ToBytes, bytesToBase64 } from '../../base/base64.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { findJsonError } from '../../base/json-data.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { utf8Length } from '../../base/text.ts';
+import { wrapInstance } from '../../io/codec/class-envelope.ts';
+import { toEncodable } from '../../io/codec/data-codec.ts';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
+import { findClassOf } from '../../io/codec/register-class.ts';
 
 /** Maximum size of a result, or of an input in the registry, as JSON. */
 const valueBytesMax = 16_384;

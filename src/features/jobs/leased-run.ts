@@ -3,13 +3,13 @@
  * replaced its claim, which ends with the node, by a lease in the run's record (`RunLease`). No node has the attempt in
  * memory any more, so any node can renew the lease or store the outcome, each by a compare-and-set on the record.
  */
-import { ClusterError } from '../../base/errors.js';
-import type { RegistrySession } from '../../state/registry/api.js';
-import { createTimeoutError, JobAttempt } from './job-attempt.js';
-import type { JobContext } from './job-context.js';
-import { headToRun } from './job-records.js';
-import { toJobValue } from './job-values.js';
-import { isEndedState, type RunHead } from './machine/job-queue.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { RegistrySession } from '../../state/registry/api.ts';
+import { createTimeoutError, JobAttempt } from './job-attempt.ts';
+import type { JobContext } from './job-context.ts';
+import { headToRun } from './job-records.ts';
+import { toJobValue } from './job-values.ts';
+import { isEndedState, type RunHead } from './machine/job-queue.ts';
 import {
   findLease,
   recordToText,
@@ -17,7 +17,7 @@ import {
   type RunLease,
   type RunRecord,
   withLease,
-} from './machine/run-records.js';
+} from './machine/run-records.ts';
 
 /** How often a change is tried. Only the worker's own reports compete with it, and a worker sends few at a time. */
 const triesMax = 10;

@@ -1,17 +1,17 @@
-import { checkValue } from '../../cluster/rpc/serving/schema-check.js';
-import { read as readOptions } from '../../config/read.js';
-import { onAbort, unlessAborted } from '../../base/abort-listener.js';
-import { after } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { checkFunction, checkInteger, checkOptionNames, optionError } from '../../base/option-checks.js';
-import { checkName } from '../../base/stored-values.js';
-import { nextTurn, sleep, within } from '../../base/time/waiting.js';
-import type { Lags } from '../../host/lags.js';
-import { countRows, eachPage, takeRows } from '../../host/operations/paging.js';
-import { runOutside } from '../../io/nodejs/async-context.js';
-import type { RegistryReadOptions } from '../../state/registry/api.js';
+import { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
+import { read as readOptions } from '../../config/read.ts';
+import { onAbort, unlessAborted } from '../../base/abort-listener.ts';
+import { after } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { checkFunction, checkInteger, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { checkName } from '../../base/stored-values.ts';
+import { nextTurn, sleep, within } from '../../base/time/waiting.ts';
+import type { Lags } from '../../host/lags.ts';
+import { countRows, eachPage, takeRows } from '../../host/operations/paging.ts';
+import { runOutside } from '../../io/nodejs/async-context.ts';
+import type { RegistryReadOptions } from '../../state/registry/api.ts';
 import type {
   ActiveJobRun,
   DefinedJob,
@@ -28,29 +28,29 @@ import type {
   NewJobRun,
   ProxyJob,
   ProxyRun,
-} from './api.js';
-import { type JobContract, toContract } from './define-job.js';
-import type { JobContext } from './job-context.js';
-import type { JobsDeps } from './job-deps.js';
-import { createAttemptCounter } from './job-metrics.js';
-import { blockerName, endedToStatus, headToEnded, headToInfo, idToKey } from './job-records.js';
-import { isPlannedTime } from './job-schedule.js';
-import { type BulkAction, bulkStates, type JobListState } from './job-states.js';
-import { JobStore } from './job-store.js';
-import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.js';
-import { createRun, type RunChange, scheduledKey } from './machine/run-records.js';
-import { readBoards } from './registry/registry-runs.js';
-import type { QueueLeaders } from './stream/queue-leaders.js';
-import { resolveJobSettings } from './job-settings.js';
-import { JobWorker } from './job-worker.js';
-import { findHeldLease, LeasedRun } from './leased-run.js';
-import { listFields, priorityMax, timeFields, waitFields } from './options.js';
-import { RunIsolation } from './machine/probation.js';
-import { toReceived } from '../../io/codec/data-codec.js';
-import { inputToJobValue } from './job-values.js';
-import { cancelRun, changePage, retryRun } from './run-actions.js';
-import { mayBeCut } from './stream/queue-contract.js';
-import type { BulkPage } from './wires.js';
+} from './api.ts';
+import { type JobContract, toContract } from './define-job.ts';
+import type { JobContext } from './job-context.ts';
+import type { JobsDeps } from './job-deps.ts';
+import { createAttemptCounter } from './job-metrics.ts';
+import { blockerName, endedToStatus, headToEnded, headToInfo, idToKey } from './job-records.ts';
+import { isPlannedTime } from './job-schedule.ts';
+import { type BulkAction, bulkStates, type JobListState } from './job-states.ts';
+import { JobStore } from './job-store.ts';
+import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.ts';
+import { createRun, type RunChange, scheduledKey } from './machine/run-records.ts';
+import { readBoards } from './registry/registry-runs.ts';
+import type { QueueLeaders } from './stream/queue-leaders.ts';
+import { resolveJobSettings } from './job-settings.ts';
+import { JobWorker } from './job-worker.ts';
+import { findHeldLease, LeasedRun } from './leased-run.ts';
+import { listFields, priorityMax, timeFields, waitFields } from './options.ts';
+import { RunIsolation } from './machine/probation.ts';
+import { toReceived } from '../../io/codec/data-codec.ts';
+import { inputToJobValue } from './job-values.ts';
+import { cancelRun, changePage, retryRun } from './run-actions.ts';
+import { mayBeCut } from './stream/queue-contract.ts';
+import type { BulkPage } from './wires.ts';
 
 /** The reasons why a run waits are only a hint, so they must not delay the response for long. */
 const waitReasonsMs = 1000;

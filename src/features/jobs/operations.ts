@@ -1,15 +1,15 @@
-import { boolean, choice, count, data, duration, fields, list } from '../../config/kinds.js';
-import { textToTime } from '../../base/date-text.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { byMethod, findCapable } from '../../host/capabilities.js';
-import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.js';
-import { positiveInteger, flag, instant, optional, required, toggle } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { eachPage, page } from '../../host/operations/paging.js';
-import { defineWire, type Wire } from '../../host/operations/wire.js';
-import type { JobPage } from './api.js';
-import { checkCounted } from './check-counted.js';
+import { boolean, choice, count, data, duration, fields, list } from '../../config/kinds.ts';
+import { textToTime } from '../../base/date-text.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { byMethod, findCapable } from '../../host/capabilities.ts';
+import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.ts';
+import { positiveInteger, flag, instant, optional, required, toggle } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { eachPage, page } from '../../host/operations/paging.ts';
+import { defineWire, type Wire } from '../../host/operations/wire.ts';
+import type { JobPage } from './api.ts';
+import { checkCounted } from './check-counted.ts';
 import {
   addToLine,
   quoteCursor,
@@ -18,10 +18,10 @@ import {
   runToLine,
   runToLines,
   startToLine,
-} from './commands/job-lines.js';
-import { type BulkAction, bulkStates, listStates } from './job-states.js';
-import { priorityMax } from './options.js';
-import { type BulkRequest, jobsContract, type RunTime } from './wires.js';
+} from './commands/job-lines.ts';
+import { type BulkAction, bulkStates, listStates } from './job-states.ts';
+import { priorityMax } from './options.ts';
+import { type BulkRequest, jobsContract, type RunTime } from './wires.ts';
 
 const service = {
   name: 'scalebus.jobs',

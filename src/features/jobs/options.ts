@@ -1,7 +1,7 @@
-import type { Given } from '../../config/field.js';
-import { choice, code, count, duration, fields, text } from '../../config/kinds.js';
-import { retry } from '../../config/retry-field.js';
-import { listStates } from './job-states.js';
+import type { Given } from '../../config/field.ts';
+import { choice, code, count, duration, fields, text } from '../../config/kinds.ts';
+import { retry } from '../../config/retry-field.ts';
+import { listStates } from './job-states.ts';
 
 /** When and how a job runs. */
 export const jobFields = fields({

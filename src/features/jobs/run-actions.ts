@@ -3,15 +3,15 @@
  * compare-and-set on the head of a run, which is its entry in the queue, and returns false if the run has changed since
  * that was read.
  */
-import { optionError } from '../../base/option-checks.js';
-import type { JobsDeps } from './job-deps.js';
-import { headToEnded, headToRun } from './job-records.js';
-import type { BulkAction, JobListState } from './job-states.js';
-import type { JobStore } from './job-store.js';
-import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.js';
-import { createRun, scheduledKey } from './machine/run-records.js';
-import { mayBeCut } from './stream/queue-contract.js';
-import type { BulkPage } from './wires.js';
+import { optionError } from '../../base/option-checks.ts';
+import type { JobsDeps } from './job-deps.ts';
+import { headToEnded, headToRun } from './job-records.ts';
+import type { BulkAction, JobListState } from './job-states.ts';
+import type { JobStore } from './job-store.ts';
+import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.ts';
+import { createRun, scheduledKey } from './machine/run-records.ts';
+import { mayBeCut } from './stream/queue-contract.ts';
+import type { BulkPage } from './wires.ts';
 
 /** Maximum runs in one page of a bulk action, which must finish within the deadline of a call. */
 const runsPerPage = 1000;

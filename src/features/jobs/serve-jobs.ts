@@ -1,11 +1,11 @@
-import { ClusterError } from '../../base/errors.js';
-import type { HostNode } from '../../host/host-node.js';
-import type { JobInfo, JobStart, JobTime, NewJobRun } from './api.js';
-import { checkCounted } from './check-counted.js';
-import { type BulkAction, toListState } from './job-states.js';
-import type { NodeJobs } from './node-jobs.js';
-import { queueContract } from './stream/queue-contract.js';
-import { type BulkRequest, type RunRef, jobsContract, type NewRun, type RunTime } from './wires.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import type { JobInfo, JobStart, JobTime, NewJobRun } from './api.ts';
+import { checkCounted } from './check-counted.ts';
+import { type BulkAction, toListState } from './job-states.ts';
+import type { NodeJobs } from './node-jobs.ts';
+import { queueContract } from './stream/queue-contract.ts';
+import { type BulkRequest, type RunRef, jobsContract, type NewRun, type RunTime } from './wires.ts';
 
 /**
  * Serves the console and the command line, even while no node defines a job. A node with storage also serves the queues

@@ -1,9 +1,9 @@
-import type { FeatureHost } from '../../host/feature.js';
-import { lagsOf } from '../../host/lags.js';
-import { registry } from '../../state/registry/feature.js';
-import { NodeJobs } from './node-jobs.js';
-import { QueueCalls } from './stream/queue-calls.js';
-import { QueueLeaders } from './stream/queue-leaders.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import { lagsOf } from '../../host/lags.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { NodeJobs } from './node-jobs.ts';
+import { QueueCalls } from './stream/queue-calls.ts';
+import { QueueLeaders } from './stream/queue-leaders.ts';
 
 export function start(host: FeatureHost<{ readonly drainMs: number }>): NodeJobs {
   const { clock, logger, metrics } = host.parts;

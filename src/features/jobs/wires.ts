@@ -1,7 +1,7 @@
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import { idempotent } from '../../host/operations/wire.js';
-import type { JobInfo, JobListOptions, JobPage, JobSummary } from './api.js';
-import type { JobListState } from './job-states.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import { idempotent } from '../../host/operations/wire.ts';
+import type { JobInfo, JobListOptions, JobPage, JobSummary } from './api.ts';
+import type { JobListState } from './job-states.ts';
 
 /** Identifies one run. */
 export interface RunRef {

@@ -1,5 +1,5 @@
-import { after, type Clock } from '../../base/clock.js';
-import { TimerWheel, type WheelEntry } from '../../base/time/timer-wheel.js';
+import { after, type Clock } from '../../base/clock.ts';
+import { TimerWheel, type WheelEntry } from '../../base/time/timer-wheel.ts';
 
 interface Alarm extends WheelEntry {
   /** The slot of the object: the group of keys that moves between nodes as a whole. */

@@ -1,6 +1,6 @@
-import type { TypedSchema } from '../../cluster/bus/schema.js';
-import type { KeyPlacement } from '../../state/placement/api.js';
-import type { Duration } from '../../config/units.js';
+import type { TypedSchema } from '../../cluster/bus/schema.ts';
+import type { KeyPlacement } from '../../state/placement/api.ts';
+import type { Duration } from '../../config/units.ts';
 
 /**
  * Keyed objects: for each type and key, one object in the cluster. Its state is stored on two nodes and moves with it.

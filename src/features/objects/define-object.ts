@@ -1,4 +1,4 @@
-import { checkSchemas } from '../../cluster/rpc/contract.js';
+import { checkSchemas } from '../../cluster/rpc/contract.ts';
 import {
   checkFlag,
   checkFunction,
@@ -6,7 +6,7 @@ import {
   checkObject,
   checkOptionNames,
   optionError,
-} from '../../base/option-checks.js';
+} from '../../base/option-checks.ts';
 import type {
   CheckedDefinition,
   NoMethods,
@@ -15,8 +15,8 @@ import type {
   ObjectReads,
   ObjectSchemas,
   ObjectType,
-} from './api.js';
-import { findGivenMs } from '../../config/given-time.js';
+} from './api.ts';
+import { findGivenMs } from '../../config/given-time.ts';
 
 /** Describes a type of keyed objects, for `node.objects.define` and `node.objects.get`. Throws `invalid-options`. */
 export function defineObject<

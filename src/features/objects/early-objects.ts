@@ -1,12 +1,12 @@
-import { cloneData } from '../../base/data.js';
-import { toPackable } from '../../io/codec/data-codec.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { describeGiven } from '../../base/option-checks.js';
-import { defineObject } from './define-object.js';
-import type { NodeObjects, ObjectAddress } from './node-objects.js';
-import type { KeyedObjects, NamedType, ObjectClient, ObjectType } from './api.js';
-import type { KeyPlacement } from '../../state/placement/api.js';
-import { UntypedClient } from './object-client.js';
+import { cloneData } from '../../base/data.ts';
+import { toPackable } from '../../io/codec/data-codec.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { describeGiven } from '../../base/option-checks.ts';
+import { defineObject } from './define-object.ts';
+import type { NodeObjects, ObjectAddress } from './node-objects.ts';
+import type { KeyedObjects, NamedType, ObjectClient, ObjectType } from './api.ts';
+import type { KeyPlacement } from '../../state/placement/api.ts';
+import { UntypedClient } from './object-client.ts';
 
 /**
  * Implements `node.objects`. It starts the feature on first use, and preserves the order of the calls that wait for the

@@ -1,18 +1,18 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { after, type MonotonicMs } from '../../base/clock.js';
-import { ClusterError, withoutCode } from '../../base/errors.js';
-import { isThenable } from '../../base/thenable.js';
-import type { WheelEntry } from '../../base/time/timer-wheel.js';
-import { dueNowMs } from '../../base/time/cautious-time.js';
-import { emptyStringMap, withMeta } from '../../cluster/rpc/context-meta.js';
-import type { WorkLimit } from '../../cluster/rpc/open-context.js';
-import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-context.js';
-import { countConversions } from '../../io/codec/data-codec.js';
-import type { CallResult } from '../../state/placement/api.js';
-import { MethodRun, type RunOwner } from './method-run.js';
-import { callKinds, noScheduledCalls, type ObjectCall, type ObjectRecord, type ScheduledCall } from './object-wire.js';
-import { afterFailure, afterRun } from './planned-calls.js';
-import type { ObjectMethod, TypeContext } from './type-context.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after, type MonotonicMs } from '../../base/clock.ts';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
+import { isThenable } from '../../base/thenable.ts';
+import type { WheelEntry } from '../../base/time/timer-wheel.ts';
+import { dueNowMs } from '../../base/time/cautious-time.ts';
+import { emptyStringMap, withMeta } from '../../cluster/rpc/context-meta.ts';
+import type { WorkLimit } from '../../cluster/rpc/open-context.ts';
+import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-context.ts';
+import { countConversions } from '../../io/codec/data-codec.ts';
+import type { CallResult } from '../../state/placement/api.ts';
+import { MethodRun, type RunOwner } from './method-run.ts';
+import { callKinds, noScheduledCalls, type ObjectCall, type ObjectRecord, type ScheduledCall } from './object-wire.ts';
+import { afterFailure, afterRun } from './planned-calls.ts';
+import type { ObjectMethod, TypeContext } from './type-context.ts';
 
 interface QueuedCall {
   readonly call: ObjectCall;

@@ -2,8 +2,8 @@
  * Carries the async context of a caller, such as its `AsyncLocalStorage` values, to the method of a keyed object on the
  * same node. The call may wait in a queue, so the context would otherwise be lost.
  */
-import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
-import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.ts';
+import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.ts';
 
 const callerKey = Symbol('caller');
 

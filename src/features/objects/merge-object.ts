@@ -1,9 +1,9 @@
-import { sameBytes } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import { topicSegment } from '../../base/topic.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { RecordSide } from '../../state/placement/api.js';
-import type { TypeContext } from './type-context.js';
+import { sameBytes } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { topicSegment } from '../../base/topic.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { RecordSide } from '../../state/placement/api.ts';
+import type { TypeContext } from './type-context.ts';
 
 export interface MergeDeps {
   readonly type: TypeContext;

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../base/errors.js';
-import type { KeyedObject, ObjectSchedule } from './api.js';
-import type { ObjectRecord, ScheduledCall } from './object-wire.js';
-import { createScheduledCall, withCall, withoutCall } from './planned-calls.js';
-import type { TypeContext } from './type-context.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { KeyedObject, ObjectSchedule } from './api.ts';
+import type { ObjectRecord, ScheduledCall } from './object-wire.ts';
+import { createScheduledCall, withCall, withoutCall } from './planned-calls.ts';
+import type { TypeContext } from './type-context.ts';
 
 /** The object on which a method runs. */
 export interface RunOwner {

@@ -1,17 +1,17 @@
-import { rejectAt } from '../../cluster/rpc/calling/caller-stack.js';
-import { AbortListener } from '../../base/abort-listener.js';
-import { CancelSource } from '../../base/cancel.js';
-import { type ErrorOrigin, toReceivedError } from '../../base/error-body.js';
-import { ClusterError, withoutCode } from '../../base/errors.js';
-import { checkFlag, checkNumber, checkOptionNames } from '../../base/option-checks.js';
-import type { ObjectCallOptions, ObjectType } from './api.js';
-import { findMissingMethod } from '../../state/placement/api/missing-method.js';
-import type { KeyCall, KeyPlacement, PlacedRole } from '../../state/placement/api.js';
-import { checkTypeName } from './define-object.js';
-import { HostedType, type ObjectsDeps, typeToRole } from './hosted-type.js';
-import { withCaller } from './local-caller.js';
-import { callKinds } from './object-wire.js';
-import { findGivenMs } from '../../config/given-time.js';
+import { rejectAt } from '../../cluster/rpc/calling/caller-stack.ts';
+import { AbortListener } from '../../base/abort-listener.ts';
+import { CancelSource } from '../../base/cancel.ts';
+import { type ErrorOrigin, toReceivedError } from '../../base/error-body.ts';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
+import { checkFlag, checkNumber, checkOptionNames } from '../../base/option-checks.ts';
+import type { ObjectCallOptions, ObjectType } from './api.ts';
+import { findMissingMethod } from '../../state/placement/api/missing-method.ts';
+import type { KeyCall, KeyPlacement, PlacedRole } from '../../state/placement/api.ts';
+import { checkTypeName } from './define-object.ts';
+import { HostedType, type ObjectsDeps, typeToRole } from './hosted-type.ts';
+import { withCaller } from './local-caller.ts';
+import { callKinds } from './object-wire.ts';
+import { findGivenMs } from '../../config/given-time.ts';
 
 /** Identifies one object in the cluster. */
 export interface ObjectAddress {

@@ -1,6 +1,6 @@
-import { isMethodName } from './define-object.js';
-import type { NodeObjects, ObjectAddress } from './node-objects.js';
-import type { ObjectCallOptions } from './api.js';
+import { isMethodName } from './define-object.ts';
+import type { NodeObjects, ObjectAddress } from './node-objects.ts';
+import type { ObjectCallOptions } from './api.ts';
 
 /**
  * The client that `node.objects.get` returns. A caller may know only the name of a type, so every property is treated

@@ -1,4 +1,4 @@
-import type { KeyPlacement, RoleInfo } from '../../state/placement/api.js';
+import type { KeyPlacement, RoleInfo } from '../../state/placement/api.ts';
 
 /** Statistics of an object type on one node. */
 export interface TypeInfo extends Omit<RoleInfo, 'kept' | 'waiting'> {

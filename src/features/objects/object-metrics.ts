@@ -1,4 +1,4 @@
-import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.ts';
 
 export const objectMetrics = {
   loaded: declareGauge<'type'>('scalebus_objects_loaded', 'Keyed objects whose state is decoded on this node'),

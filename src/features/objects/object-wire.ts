@@ -15,13 +15,13 @@
  * `meta` of all reminders is stored as the input of one extra reminder, which has no method and is never due. Earlier
  * releases can therefore read the record, and preserve it.
  */
-import { BytePool } from '../../base/byte-pool.js';
-import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.js';
-import { metaHeader, type StringMap, toStringMap } from '../../cluster/rpc/context-meta.js';
-import { ClusterError } from '../../base/errors.js';
-import { RepeatedStringReader } from '../../base/repeated-string-reader.js';
-import type { Codec } from '../../io/codec/api.js';
-import { methodLengthMax } from './define-object.js';
+import { BytePool } from '../../base/byte-pool.ts';
+import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.ts';
+import { metaHeader, type StringMap, toStringMap } from '../../cluster/rpc/context-meta.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { RepeatedStringReader } from '../../base/repeated-string-reader.ts';
+import type { Codec } from '../../io/codec/api.ts';
+import { methodLengthMax } from './define-object.ts';
 
 /** The kinds of calls. `reminder` and `timer` run the object's earliest reminder or timer, if it is due. */
 export const callKinds = { method: 0, reminder: 1, timer: 2 } as const;

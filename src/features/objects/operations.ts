@@ -1,15 +1,15 @@
-import { call } from '../../cluster/rpc/contract.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
-import { callEachNode } from '../../host/operations/call-nodes.js';
-import { data, fields } from '../../config/kinds.js';
-import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.js';
-import { optional, required } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
-import { objectToLines, rowToLine, type TypeRow } from './commands/object-lines.js';
-import type { ObjectAddress } from './node-objects.js';
-import type { ObjectInfo, TypeInfo } from './object-info.js';
+import { call } from '../../cluster/rpc/contract.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { callEachNode } from '../../host/operations/call-nodes.ts';
+import { data, fields } from '../../config/kinds.ts';
+import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.ts';
+import { optional, required } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
+import { objectToLines, rowToLine, type TypeRow } from './commands/object-lines.ts';
+import type { ObjectAddress } from './node-objects.ts';
+import type { ObjectInfo, TypeInfo } from './object-info.ts';
 
 type ObjectCall = ObjectAddress & { readonly method: string; readonly input?: unknown };
 

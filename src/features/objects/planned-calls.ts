@@ -2,13 +2,13 @@
  * The timers and reminders of a keyed object, which are scheduled calls of its methods. They are kept in immutable
  * lists, sorted by time. Each change creates a new list, so that it can be undone if the method fails.
  */
-import { ClusterError } from '../../base/errors.js';
-import { checkNumber, checkOptionNames, optionError } from '../../base/option-checks.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import type { ObjectSchedule } from './api.js';
-import { methodLengthMax } from './define-object.js';
-import type { ObjectWire, ScheduledCall } from './object-wire.js';
-import { findGivenMs } from '../../config/given-time.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkNumber, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import type { ObjectSchedule } from './api.ts';
+import { methodLengthMax } from './define-object.ts';
+import type { ObjectWire, ScheduledCall } from './object-wire.ts';
+import { findGivenMs } from '../../config/given-time.ts';
 
 /** Validates a schedule, and creates its timer or reminder. Throws `invalid-options` or `invalid-value`. */
 export function createScheduledCall(

@@ -1,17 +1,17 @@
-import type { ErrorOrigin } from '../../base/error-body.js';
-import { byHello, findMissingCapability } from '../../host/capabilities.js';
-import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { NodeObjects, type ObjectAddress } from './node-objects.js';
-import { ObjectWire } from './object-wire.js';
-import type { Placement } from '../../state/placement/api.js';
-import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
-import type { ObjectInfo, TypeInfo } from './object-info.js';
-import { objectsContract } from './operations.js';
-import { replicationFactorOf } from '../../host/replication-factor.js';
-import { objectHeadersCapability } from '../../host/member-traits.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { placementOf } from '../../state/placement/feature.js';
-import { objectMetrics } from './object-metrics.js';
+import type { ErrorOrigin } from '../../base/error-body.ts';
+import { byHello, findMissingCapability } from '../../host/capabilities.ts';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
+import { NodeObjects, type ObjectAddress } from './node-objects.ts';
+import { ObjectWire } from './object-wire.ts';
+import type { Placement } from '../../state/placement/api.ts';
+import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.ts';
+import type { ObjectInfo, TypeInfo } from './object-info.ts';
+import { objectsContract } from './operations.ts';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
+import { objectHeadersCapability } from '../../host/member-traits.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { placementOf } from '../../state/placement/feature.ts';
+import { objectMetrics } from './object-metrics.ts';
 
 /** The keyed objects of a running node. */
 export interface RunningObjects {

@@ -1,10 +1,10 @@
-import type { Clock } from '../../base/clock.js';
-import type { TimerWheel } from '../../base/time/timer-wheel.js';
-import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
-import type { KeyedObject } from './api.js';
-import type { PlacedRole } from '../../state/placement/api.js';
-import type { Alarms } from './alarms.js';
-import type { ObjectRecord, ObjectWire } from './object-wire.js';
+import type { Clock } from '../../base/clock.ts';
+import type { TimerWheel } from '../../base/time/timer-wheel.ts';
+import type { NodeContexts } from '../../cluster/rpc/node-contexts.ts';
+import type { KeyedObject } from './api.ts';
+import type { PlacedRole } from '../../state/placement/api.ts';
+import type { Alarms } from './alarms.ts';
+import type { ObjectRecord, ObjectWire } from './object-wire.ts';
 
 /** A user-defined method or read. */
 export interface ObjectMethod {

@@ -3,12 +3,12 @@ import { createWriteStream, existsSync } from 'node:fs';
 import { mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { ClusterError } from '../../base/errors.js';
-import { isNodeName } from '../../base/ids.js';
-import { type ClusterCopy, copyCluster } from './copy-cluster.js';
-import { fileMode, directoryMode } from '../../io/nodejs/private-directory.js';
-import { retryWhileBlocked, toDiskPath } from '../../io/nodejs/windows-files.js';
-import { textToBytes } from '../../base/text.js';
+import { ClusterError } from '../../base/errors.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { type ClusterCopy, copyCluster } from './copy-cluster.ts';
+import { fileMode, directoryMode } from '../../io/nodejs/private-directory.ts';
+import { retryWhileBlocked, toDiskPath } from '../../io/nodejs/windows-files.ts';
+import { textToBytes } from '../../base/text.ts';
 
 /** The file of a backup that lists the checksums of all other files, in the format of `sha256sum`. */
 export const sumsFile = 'SHA256SUMS';

@@ -1,9 +1,9 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { checkInteger } from '../../base/option-checks.js';
-import type { DirectoryPause } from '../../io/storage/snapshot-files.js';
-import type { BackupFile, BackupRead } from '../../host/operations-service/operations-contract.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { checkInteger } from '../../base/option-checks.ts';
+import type { DirectoryPause } from '../../io/storage/snapshot-files.ts';
+import type { BackupFile, BackupRead } from '../../host/operations-service/operations-contract.ts';
 
 /** Maximum pause of the writes. After it, they resume even if the command has died, and the backup fails. */
 const pauseMaxMs = 3000;

@@ -1,9 +1,9 @@
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError } from '../../base/errors.ts';
 import {
   type BackupFile,
   invokeOnNode,
   type OperationsCaller,
-} from '../../host/operations-service/operations-contract.js';
+} from '../../host/operations-service/operations-contract.ts';
 
 /** The nodes to copy, and where to write their files. */
 export interface ClusterCopy {

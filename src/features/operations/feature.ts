@@ -1,14 +1,14 @@
-import { defineFeature } from '../../host/feature.js';
-import { placement } from '../../state/placement/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { sinks } from '../../state/sinks/feature.js';
-import { files } from '../files/feature.js';
-import { serveOperations } from './serve-operations.js';
-import { clearOwnLostMarker } from './lose-node.js';
-import { logWrongReplication } from './read-storage-layout.js';
-import { type Concern, healthOf } from '../../host/node-health.js';
-import { isIsolated } from '../../host/isolated.js';
+import { defineFeature } from '../../host/feature.ts';
+import { placement } from '../../state/placement/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { sinks } from '../../state/sinks/feature.ts';
+import { files } from '../files/feature.ts';
+import { serveOperations } from './serve-operations.ts';
+import { clearOwnLostMarker } from './lose-node.ts';
+import { logWrongReplication } from './read-storage-layout.ts';
+import { type Concern, healthOf } from '../../host/node-health.ts';
+import { isIsolated } from '../../host/isolated.ts';
 
 /**
  * The health warning of a node with the option `isolated`, which runs a restored copy without contact to other systems.
@@ -24,7 +24,7 @@ const isolation: Concern = {
 export const operations = defineFeature({
   name: 'operations',
   uses: [sinks, registry, placement, streams, files],
-  operations: () => import('./operations.js'),
+  operations: () => import('./operations.ts'),
   onLinked: serveOperations,
   onRunning: (host) => {
     if (isIsolated(host)) healthOf(host).raise({ ...isolation, check: 'bridge' });

@@ -6,25 +6,25 @@
  * Two kinds of data can wait: streams, whose `home` is their leader, and the keyed state of placement. There, a role is
  * one kind of state, such as the objects of a type, and a slot is a group of its keys.
  */
-import { ClusterError } from '../../base/errors.js';
-import { isNodeName } from '../../base/ids.js';
-import { optionError } from '../../base/option-checks.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { callEachNode } from '../../host/operations/call-nodes.js';
-import { wiresOf } from '../../host/operations/wire.js';
-import { placement } from '../../state/placement/feature.js';
-import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registry/api/lost-nodes.js';
-import { registry } from '../../state/registry/feature.js';
-import { findStrictStreams } from '../../state/streams/api/strict-replicas.js';
-import { streams } from '../../state/streams/feature.js';
+import { ClusterError } from '../../base/errors.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { optionError } from '../../base/option-checks.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callEachNode } from '../../host/operations/call-nodes.ts';
+import { wiresOf } from '../../host/operations/wire.ts';
+import { placement } from '../../state/placement/feature.ts';
+import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registry/api/lost-nodes.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { findStrictStreams } from '../../state/streams/api/strict-replicas.ts';
+import { streams } from '../../state/streams/feature.ts';
 import {
   type LossReport,
   type LossRequest,
   operationsContract,
-} from '../../host/operations-service/operations-contract.js';
-import { describeRole } from './weak-points.js';
-import { findLostSlots } from '../../state/placement/api/lost-slots.js';
-import { perNode } from '../../host/host-of.js';
+} from '../../host/operations-service/operations-contract.ts';
+import { describeRole } from './weak-points.ts';
+import { findLostSlots } from '../../state/placement/api/lost-slots.ts';
+import { perNode } from '../../host/host-of.ts';
 
 /** The nodes that are declared lost. Only a node with a data directory tracks them. */
 const lostNodesOf = perNode('lost nodes for backups', (): { names: ReadonlySet<string> } => ({ names: new Set() }));

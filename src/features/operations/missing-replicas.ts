@@ -3,9 +3,9 @@
  * placement, in which a role is one kind of state (such as devices) and a slot is a group of its keys. The node option
  * `copies` sets the number of replicas for all data.
  */
-import { isFileStream } from '../../cluster/access/system-names.js';
-import { type Concern, listNames } from '../../host/node-health.js';
-import { describeRole, findDisagreement, type StorageLayout } from './weak-points.js';
+import { isFileStream } from '../../cluster/access/system-names.ts';
+import { type Concern, listNames } from '../../host/node-health.ts';
+import { describeRole, findDisagreement, type StorageLayout } from './weak-points.ts';
 
 /**
  * Warns about the data of one node that has fewer replicas than it should. A node can have thousands of streams, so

@@ -1,19 +1,19 @@
 import { randomUUID } from 'node:crypto';
-import { unlessAborted } from '../../base/abort-listener.js';
-import { findAddress } from '../../base/address.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import { checkInteger } from '../../base/option-checks.js';
-import { Pending } from '../../base/pending.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import { ClientConnection } from '../../io/mqtt/client-connection.js';
-import type { ClientLogin } from '../../io/mqtt/machine/client/client-packets.js';
-import type { Connection } from '../../io/transport/connections.js';
-import { TcpConnections } from '../../io/transport/tcp-connections.js';
-import { createTlsDialer } from '../../io/transport/tls-connections.js';
-import { measureLoad } from '../../host/operations-service/measure-load.js';
-import type { LoadRequest, LoadResult } from '../../host/operations-service/operations-contract.js';
+import { unlessAborted } from '../../base/abort-listener.ts';
+import { findAddress } from '../../base/address.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { checkInteger } from '../../base/option-checks.ts';
+import { Pending } from '../../base/pending.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import { ClientConnection } from '../../io/mqtt/client-connection.ts';
+import type { ClientLogin } from '../../io/mqtt/machine/client/client-packets.ts';
+import type { Connection } from '../../io/transport/connections.ts';
+import { TcpConnections } from '../../io/transport/tcp-connections.ts';
+import { createTlsDialer } from '../../io/transport/tls-connections.ts';
+import { measureLoad } from '../../host/operations-service/measure-load.ts';
+import type { LoadRequest, LoadResult } from '../../host/operations-service/operations-contract.ts';
 
 /** A benchmark that sends messages at QoS 1 from a client at one address to a client at another. */
 export interface MqttLoad extends Omit<LoadRequest, 'kind'> {

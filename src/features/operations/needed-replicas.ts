@@ -1,5 +1,5 @@
-import type { NodeCondition } from '../../host/operations-service/operations-contract.js';
-import type { StreamInfo } from '../../state/streams/api.js';
+import type { NodeCondition } from '../../host/operations-service/operations-contract.ts';
+import type { StreamInfo } from '../../state/streams/api.ts';
 
 /**
  * Finds the nodes that must not be drained now, with the reason for each. `leader` is the local node, and only the

@@ -4,26 +4,26 @@
  * and then TCP, the cluster key, the clock and UDP with each seed, an address at which the node would join. A problem
  * is reported as a `Finding` with advice.
  */
-import { SeedFinder } from '../../cluster/membership/seeds.js';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
-import { readField } from '../../base/errors.js';
-import { findIp } from '../../base/ip-range.js';
-import { waitFor } from '../../base/time/waiting.js';
-import type { NodeEnvironment } from '../../host/environment.js';
-import { nodeServiceName } from '../../host/node-version.js';
-import { defaultPort } from '../../cluster/membership/node-profiles.js';
-import { checkClock } from '../../host/operations-service/check-clock.js';
-import { failure, type Finding, warnUnless, weakPointToFinding } from '../../host/operations-service/finding.js';
+import { SeedFinder } from '../../cluster/membership/seeds.ts';
+import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.ts';
+import { readField } from '../../base/errors.ts';
+import { findIp } from '../../base/ip-range.ts';
+import { waitFor } from '../../base/time/waiting.ts';
+import type { NodeEnvironment } from '../../host/environment.ts';
+import { nodeServiceName } from '../../host/node-version.ts';
+import { defaultPort } from '../../cluster/membership/node-profiles.ts';
+import { checkClock } from '../../host/operations-service/check-clock.ts';
+import { failure, type Finding, warnUnless, weakPointToFinding } from '../../host/operations-service/finding.ts';
 import {
   invokeOnNode,
   type OperationsCaller,
   operationsContract,
-} from '../../host/operations-service/operations-contract.js';
-import { compareVersions } from '../../host/operations-service/version-checks.js';
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
-import { byMethod, findCapable } from '../../host/capabilities.js';
-import type { HostResolver } from '../../io/transport/host-resolver.js';
-import { mergeWeakPoints } from '../../host/node-health.js';
+} from '../../host/operations-service/operations-contract.ts';
+import { compareVersions } from '../../host/operations-service/version-checks.ts';
+import type { ServiceInstance } from '../../cluster/rpc/api.ts';
+import { byMethod, findCapable } from '../../host/capabilities.ts';
+import type { HostResolver } from '../../io/transport/host-resolver.ts';
+import { mergeWeakPoints } from '../../host/node-health.ts';
 
 /** The guest connection to a node that the checks use. */
 export interface CheckingGuest extends OperationsCaller {

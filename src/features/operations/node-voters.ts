@@ -1,7 +1,7 @@
-import { ClusterError, withoutCode } from '../../base/errors.js';
-import type { HostNode } from '../../host/host-node.js';
-import type { VoterRow } from '../../host/operations-service/operations-contract.js';
-import type { NodeRegistry, Voters } from '../../state/registry/api/voters.js';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import type { VoterRow } from '../../host/operations-service/operations-contract.ts';
+import type { NodeRegistry, Voters } from '../../state/registry/api/voters.ts';
 
 /**
  * Lists and changes the voters for the console. It connects only to members and voters, never to an arbitrary address.

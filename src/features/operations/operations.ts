@@ -1,9 +1,9 @@
-import { ClusterError, readField } from '../../base/errors.js';
-import { checkWord } from '../../base/option-checks.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
-import { duration, fields, having, list, size } from '../../config/kinds.js';
-import { defineCommand, defineLocalCommand } from '../../host/commands/command.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { checkWord } from '../../base/option-checks.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.ts';
+import { duration, fields, having, list, size } from '../../config/kinds.ts';
+import { defineCommand, defineLocalCommand } from '../../host/commands/command.ts';
 import {
   positiveInteger,
   anyText,
@@ -14,15 +14,15 @@ import {
   toggle,
   unchecked,
   nonNegativeInteger,
-} from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { wiresOf } from '../../host/operations/wire.js';
+} from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { wiresOf } from '../../host/operations/wire.ts';
 import {
   type LoadRequest,
   type LossReport,
   operationsContract,
   type VoterRow,
-} from '../../host/operations-service/operations-contract.js';
+} from '../../host/operations-service/operations-contract.ts';
 
 /** The methods of the operations service, each as a "wire" that an operation can call on a node. */
 const wires = wiresOf(operationsContract);
@@ -83,7 +83,7 @@ export const operations = [
     run: async (runtime, { name, waitMs, force }) => {
       // The node treats 0 as a request to skip the check of the replicas.
       if (waitMs === 0 && !force) throw new ClusterError('invalid-options', '--wait: give a time above 0, or --force');
-      await (await import('./commands/drain-node.js')).drainNode(runtime, name, force ? 0 : waitMs);
+      await (await import('./commands/drain-node.ts')).drainNode(runtime, name, force ? 0 : waitMs);
     },
   }),
   defineOperation({
@@ -121,7 +121,7 @@ export const operations = [
     usage: 'backup <folder>',
     summary: 'take a point-in-time copy of the data directories of all running nodes',
     whyNoEndpoint: 'It writes a directory that holds the keys of all accounts and devices.',
-    run: async (runtime, { folder }) => (await import('./commands/back-up.js')).backUp(runtime, folder),
+    run: async (runtime, { folder }) => (await import('./commands/back-up.ts')).backUp(runtime, folder),
   }),
   defineLocalCommand({
     usage: 'restore <backup> [folder]',
@@ -136,7 +136,7 @@ export const operations = [
       json,
     }),
     whyNoEndpoint: 'It needs no node.',
-    run: async (runtime, request) => (await import('./commands/restore-backup.js')).restoreBackup(runtime, request),
+    run: async (runtime, request) => (await import('./commands/restore-backup.ts')).restoreBackup(runtime, request),
   }),
   defineOperation({
     ...manage,
@@ -173,7 +173,7 @@ export const operations = [
       inFlight: flag('--in-flight <N>', 'number of messages in flight', having(positiveInteger, { defaultValue: 256 })),
     }),
     run: async (runtime, { durationMs, bytes, inFlight, ...targets }) =>
-      (await import('./commands/measure-cluster.js')).measureCluster(runtime, targets, { durationMs, bytes, inFlight }),
+      (await import('./commands/measure-cluster.ts')).measureCluster(runtime, targets, { durationMs, bytes, inFlight }),
   }),
   defineOperation({
     summary: 'show the state of each voter; it needs no majority',

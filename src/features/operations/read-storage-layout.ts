@@ -3,19 +3,19 @@
  * health checks. The node option `copies` sets the number of replicas for all data. In the stream directory, `home` is
  * the leader of a stream, and `copies` lists its other in-sync replicas.
  */
-import { findAddress } from '../../base/address.js';
-import { after } from '../../base/clock.js';
-import { replicationCapability } from '../../host/member-traits.js';
-import { healthOf } from '../../host/node-health.js';
-import { replicationOptionOf } from '../../host/replication-factor.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { findOnlyZone } from '../../base/zone-spread.js';
-import { placement } from '../../state/placement/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
-import { findMissingReplicas } from './missing-replicas.js';
-import { findDisagreement, findWeakPoints, type StorageLayout } from './weak-points.js';
+import { findAddress } from '../../base/address.ts';
+import { after } from '../../base/clock.ts';
+import { replicationCapability } from '../../host/member-traits.ts';
+import { healthOf } from '../../host/node-health.ts';
+import { replicationOptionOf } from '../../host/replication-factor.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { findOnlyZone } from '../../base/zone-spread.ts';
+import { placement } from '../../state/placement/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { findMissingReplicas } from './missing-replicas.ts';
+import { findDisagreement, findWeakPoints, type StorageLayout } from './weak-points.ts';
 
 /** Time within which nodes that start together are expected to have found each other. */
 const startupGraceMs = 30_000;

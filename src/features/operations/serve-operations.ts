@@ -1,27 +1,27 @@
-import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { readMachineMs } from '../../base/time/cautious-time.js';
-import { BackupSource } from './backup-source.js';
-import { createCommonHandlers, findStarting } from '../../host/operations-service/common-handlers.js';
-import { isNextToStop } from '../../host/operations-service/drain.js';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { readMachineMs } from '../../base/time/cautious-time.ts';
+import { BackupSource } from './backup-source.ts';
+import { createCommonHandlers, findStarting } from '../../host/operations-service/common-handlers.ts';
+import { isNextToStop } from '../../host/operations-service/drain.ts';
 import {
   type NodeCondition,
   operationsContract,
   type OperationsMethods,
-} from '../../host/operations-service/operations-contract.js';
-import { NodeVoters } from './node-voters.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { placement } from '../../state/placement/feature.js';
-import { registry } from '../../state/registry/feature.js';
-import { streams as streamsFeature } from '../../state/streams/feature.js';
-import { findOpening } from '../../host/readiness.js';
-import { describeUnavailableData, describeDataWaitingFor, loseNode } from './lose-node.js';
-import { watchStorageLayout } from './read-storage-layout.js';
-import { findNeededReplicas } from './needed-replicas.js';
-import { findUnreplicated } from '../../host/operations-service/unreplicated-streams.js';
-import { degradedNodesOf } from '../../state/placement/api/degraded-nodes.js';
-import { replicationOptionOf } from '../../host/replication-factor.js';
+} from '../../host/operations-service/operations-contract.ts';
+import { NodeVoters } from './node-voters.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { placement } from '../../state/placement/feature.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { streams as streamsFeature } from '../../state/streams/feature.ts';
+import { findOpening } from '../../host/readiness.ts';
+import { describeUnavailableData, describeDataWaitingFor, loseNode } from './lose-node.ts';
+import { watchStorageLayout } from './read-storage-layout.ts';
+import { findNeededReplicas } from './needed-replicas.ts';
+import { findUnreplicated } from '../../host/operations-service/unreplicated-streams.ts';
+import { degradedNodesOf } from '../../state/placement/api/degraded-nodes.ts';
+import { replicationOptionOf } from '../../host/replication-factor.ts';
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export function serveOperations(node: FeatureHost): void {

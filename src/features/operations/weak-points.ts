@@ -6,13 +6,13 @@
  * of a type. The node option `copies` sets the number of replicas for all data. Strict data never has two owners or
  * leaders, and becomes unavailable without a majority.
  */
-import { listNames, type WeakPoint } from '../../host/node-health.js';
-import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.js';
-import { findOnlyZone } from '../../base/zone-spread.js';
-import type { StreamDefinition } from '../../state/streams/api.js';
-import { awaitsStrict } from '../../state/streams/api/first-replica.js';
-import { hubCacheStreamPrefix } from '../files/api/hub-cache-streams.js';
-import type { RoleInfo } from '../../state/placement/api.js';
+import { listNames, type WeakPoint } from '../../host/node-health.ts';
+import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.ts';
+import { findOnlyZone } from '../../base/zone-spread.ts';
+import type { StreamDefinition } from '../../state/streams/api.ts';
+import { awaitsStrict } from '../../state/streams/api/first-replica.ts';
+import { hubCacheStreamPrefix } from '../files/api/hub-cache-streams.ts';
+import type { RoleInfo } from '../../state/placement/api.ts';
 
 /** A member with a data directory. */
 export interface DataNode {

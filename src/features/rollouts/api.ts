@@ -2,9 +2,9 @@
  * The API of `node.rollouts`. A rollout updates the firmware of a product's devices in stages called waves. An order is
  * the message that instructs one device to update.
  */
-import type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';
+import type { RolloutDeviceState, RolloutState } from './api/rollout-states.ts';
 
-export type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';
+export type { RolloutDeviceState, RolloutState } from './api/rollout-states.ts';
 
 /**
  * The firmware rollouts of the cluster. A document of the kind `rollout` starts one. An unknown name gives `not-found`.

@@ -1,20 +1,20 @@
-import type { BusSubscription } from '../../cluster/bus/api.js';
-import { errorText, readField, withoutCode } from '../../base/errors.js';
-import { findTenant, stripTenantPrefixes } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { callEachNode } from '../../host/operations/call-nodes.js';
-import type { DeviceInfo, Devices, DeviceValues } from '../devices/api.js';
-import { nameToRef } from '../devices/api/device-names.js';
-import type { FirmwareOrder } from '../devices/api/device-services.js';
-import { reportTopic } from '../devices/api/device-topic.js';
-import { devicesOf } from '../devices/api/directory.js';
-import { findRemovals } from '../devices/api/find-removals.js';
-import { dialects, findString, type FirmwareDialect, type SendCommand } from './firmware-dialects.js';
-import type { CachedFirmwareStatus, FirmwareStatusCache } from './firmware-status-cache.js';
-import { type DeviceRow, isOpen } from './machine/device-rows.js';
-import type { DeviceSnapshot, SendOutcome, FirmwareStatus } from './machine/firmware-status.js';
-import type { RolloutSettings } from './machine/rollout-head.js';
-import { memberWires } from './wires.js';
+import type { BusSubscription } from '../../cluster/bus/api.ts';
+import { errorText, readField, withoutCode } from '../../base/errors.ts';
+import { findTenant, stripTenantPrefixes } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callEachNode } from '../../host/operations/call-nodes.ts';
+import type { DeviceInfo, Devices, DeviceValues } from '../devices/api.ts';
+import { nameToRef } from '../devices/api/device-names.ts';
+import type { FirmwareOrder } from '../devices/api/device-services.ts';
+import { reportTopic } from '../devices/api/device-topic.ts';
+import { devicesOf } from '../devices/api/directory.ts';
+import { findRemovals } from '../devices/api/find-removals.ts';
+import { dialects, findString, type FirmwareDialect, type SendCommand } from './firmware-dialects.ts';
+import type { CachedFirmwareStatus, FirmwareStatusCache } from './firmware-status-cache.ts';
+import { type DeviceRow, isOpen } from './machine/device-rows.ts';
+import type { DeviceSnapshot, SendOutcome, FirmwareStatus } from './machine/firmware-status.ts';
+import type { RolloutSettings } from './machine/rollout-head.ts';
+import { memberWires } from './wires.ts';
 
 export interface DeviceContactDeps {
   readonly host: FeatureHost;

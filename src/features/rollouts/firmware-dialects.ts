@@ -1,7 +1,7 @@
-import { ClusterError, readField } from '../../base/errors.js';
-import type { FirmwareOrder } from '../devices/api/device-services.js';
-import type { DeviceQuirks, Progress, FirmwareStatus } from './machine/firmware-status.js';
-import type { FirmwareProtocol } from './machine/rollout-head.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { FirmwareOrder } from '../devices/api/device-services.ts';
+import type { DeviceQuirks, Progress, FirmwareStatus } from './machine/firmware-status.ts';
+import type { FirmwareProtocol } from './machine/rollout-head.ts';
 
 /** Sends a command to one device, and resolves with its output. */
 export type SendCommand = (name: string, input?: unknown) => Promise<unknown>;

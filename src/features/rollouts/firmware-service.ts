@@ -1,9 +1,9 @@
-import type { FeatureHost } from '../../host/feature.js';
-import { callWire } from '../../host/operations/call-nodes.js';
-import { refToName } from '../devices/api/device-names.js';
-import type { DeviceServices } from '../devices/api/device-services.js';
-import { rolloutsRef } from './rollouts-ref.js';
-import { leaderWaitMs, memberWires } from './wires.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callWire } from '../../host/operations/call-nodes.ts';
+import { refToName } from '../devices/api/device-names.ts';
+import type { DeviceServices } from '../devices/api/device-services.ts';
+import { rolloutsRef } from './rollouts-ref.ts';
+import { leaderWaitMs, memberWires } from './wires.ts';
 
 /**
  * The rollouts' implementation of the extension point `deviceServices`.

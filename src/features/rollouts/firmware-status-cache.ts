@@ -1,15 +1,15 @@
-import type { BusEvent } from '../../cluster/bus/api.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { readField } from '../../base/errors.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { busRootOf, findTenant, toOwnName } from '../../base/tenant-names.js';
-import { segmentToText, topicSegment } from '../../base/topic.js';
-import type { HostNode } from '../../host/host-node.js';
-import { findName } from '../devices/api/device-names.js';
-import { dialects, findString } from './firmware-dialects.js';
-import type { RecordedProgress, Progress, FirmwareStatus } from './machine/firmware-status.js';
-import type { RolloutSettings } from './machine/rollout-head.js';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { readField } from '../../base/errors.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { busRootOf, findTenant, toOwnName } from '../../base/tenant-names.ts';
+import { segmentToText, topicSegment } from '../../base/topic.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { findName } from '../devices/api/device-names.ts';
+import { dialects, findString } from './firmware-dialects.ts';
+import type { RecordedProgress, Progress, FirmwareStatus } from './machine/firmware-status.ts';
+import type { RolloutSettings } from './machine/rollout-head.ts';
 
 /** The latest firmware version and progress that this node has received from one device. */
 export interface CachedFirmwareStatus {

@@ -1,10 +1,10 @@
-import type { FeatureHost } from '../../host/feature.js';
-import { callWire } from '../../host/operations/call-nodes.js';
-import { nameToRef } from '../devices/api/device-names.js';
-import { rolloutHooksOf } from '../devices/api/message-hold.js';
-import { dialects } from './firmware-dialects.js';
-import type { RolloutSettings } from './machine/rollout-head.js';
-import { memberWires } from './wires.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callWire } from '../../host/operations/call-nodes.ts';
+import { nameToRef } from '../devices/api/device-names.ts';
+import { rolloutHooksOf } from '../devices/api/message-hold.ts';
+import { dialects } from './firmware-dialects.ts';
+import type { RolloutSettings } from './machine/rollout-head.ts';
+import { memberWires } from './wires.ts';
 
 const timeoutMs = 5000;
 

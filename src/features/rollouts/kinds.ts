@@ -1,8 +1,8 @@
-import type { FeatureHost } from '../../host/feature.js';
-import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { rolloutResource } from './options.js';
-import { documentToSettings } from './rollout-settings.js';
-import { rolloutsRef } from './rollouts-ref.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import { rolloutResource } from './options.ts';
+import { documentToSettings } from './rollout-settings.ts';
+import { rolloutsRef } from './rollouts-ref.ts';
 
 /**
  * The resource kind `rollout`, whose documents each describe a firmware update of many devices. Every node loads the

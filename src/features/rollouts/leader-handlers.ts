@@ -1,16 +1,16 @@
-import { selects } from '../../cluster/access/scope.js';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import { visitInTurns } from '../../base/time/turns.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { loadDevices } from '../devices/api/directory.js';
-import type { RolloutDevice, RolloutDevicePage, RolloutDeviceQuery, RolloutDeviceState, RolloutStatus } from './api.js';
-import type { RolloutDriver } from './rollout-driver.js';
-import { type DeviceRow, shownStateOf } from './machine/device-rows.js';
-import { countWaves, type RolloutSettings } from './machine/rollout-head.js';
-import type { RolloutLeader } from './rollout-leader.js';
-import type { RolloutRequest, ScopedRequest } from './wires.js';
+import { selects } from '../../cluster/access/scope.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import { visitInTurns } from '../../base/time/turns.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { loadDevices } from '../devices/api/directory.ts';
+import type { RolloutDevice, RolloutDevicePage, RolloutDeviceQuery, RolloutDeviceState, RolloutStatus } from './api.ts';
+import type { RolloutDriver } from './rollout-driver.ts';
+import { type DeviceRow, shownStateOf } from './machine/device-rows.ts';
+import { countWaves, type RolloutSettings } from './machine/rollout-head.ts';
+import type { RolloutLeader } from './rollout-leader.ts';
+import type { RolloutRequest, ScopedRequest } from './wires.ts';
 
 /**
  * Handles the queries and control requests of users on the node that leads the firmware rollouts. Each rollout has a

@@ -1,19 +1,19 @@
-import { ClusterError, readField } from '../../base/errors.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { waitFor } from '../../base/time/waiting.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import { registry } from '../../state/registry/feature.js';
-import { files } from '../files/feature.js';
-import { FirmwareStatusCache } from './firmware-status-cache.js';
-import { holdWrites } from './hold-writes.js';
-import { LeaderHandlers } from './leader-handlers.js';
-import type { RolloutSettings } from './machine/rollout-head.js';
-import { ProgressTracker } from './progress-tracker.js';
-import { RolloutLeader } from './rollout-leader.js';
-import { rolloutMetrics } from './rollout-metrics.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { waitFor } from '../../base/time/waiting.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { CounterMetrics } from '../../io/metrics/counter-metrics.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { files } from '../files/feature.ts';
+import { FirmwareStatusCache } from './firmware-status-cache.ts';
+import { holdWrites } from './hold-writes.ts';
+import { LeaderHandlers } from './leader-handlers.ts';
+import type { RolloutSettings } from './machine/rollout-head.ts';
+import { ProgressTracker } from './progress-tracker.ts';
+import { RolloutLeader } from './rollout-leader.ts';
+import { rolloutMetrics } from './rollout-metrics.ts';
 
 /** Name of the registry election that chooses the leader of all rollouts. */
 export const election = 'scalebus.rollouts';

@@ -7,20 +7,20 @@
  * device scope, the devices that its role permits. `tenants` translates between a tenant's names and cluster-wide
  * names.
  */
-import { choice, fields } from '../../config/kinds.js';
-import { ClusterError } from '../../base/errors.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { follow, nodesOf } from '../../host/operations/call-nodes.js';
-import { flag, required } from '../../host/operations/inputs.js';
-import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';
-import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { eachPage, page } from '../../host/operations/paging.js';
-import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
-import type { RolloutStatus } from './api.js';
-import { deviceToLine, statusToLine } from './commands/rollout-lines.js';
-import { findOwnStatus, toClusterInput, toClusterScope, toOwnPage } from './tenant-calls.js';
-import { type RolloutRequest, deviceStates, leaderWaitMs, memberWires, rolloutService, wires } from './wires.js';
+import { choice, fields } from '../../config/kinds.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { defineCommand, defineGroup } from '../../host/commands/command.ts';
+import { follow, nodesOf } from '../../host/operations/call-nodes.ts';
+import { flag, required } from '../../host/operations/inputs.ts';
+import { itemEvents, type Live, liveItems } from '../../host/operations/live.ts';
+import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { eachPage, page } from '../../host/operations/paging.ts';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
+import type { RolloutStatus } from './api.ts';
+import { deviceToLine, statusToLine } from './commands/rollout-lines.ts';
+import { findOwnStatus, toClusterInput, toClusterScope, toOwnPage } from './tenant-calls.ts';
+import { type RolloutRequest, deviceStates, leaderWaitMs, memberWires, rolloutService, wires } from './wires.ts';
 
 const name = required('the name of the rollout');
 const state = flag('--state <STATE>', 'only devices in this state', choice(deviceStates));

@@ -1,5 +1,5 @@
-import { choice, converted, count, duration, fields, list, map, text } from '../../config/kinds.js';
-import { zoneToOffsets } from '../../base/time/zone-offsets.js';
+import { choice, converted, count, duration, fields, list, map, text } from '../../config/kinds.ts';
+import { zoneToOffsets } from '../../base/time/zone-offsets.ts';
 
 const percent = /^(?:100|\d\d?(?:\.\d{1,3})?)\s?%$/;
 const clockTime = String.raw`(?:[01]?\d|2[0-3]):[0-5]\d`;

@@ -1,17 +1,17 @@
-import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { shuffle } from '../../base/random.js';
-import { retryWhile } from '../../base/time/retry.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import { refToName } from '../devices/api/device-names.js';
-import type { DeviceMessage, DeviceRef } from '../devices/api/device.js';
-import { rolloutHooksOf } from '../devices/api/message-hold.js';
-import { dialects, type FirmwareDialect } from './firmware-dialects.js';
-import type { Progress } from './machine/firmware-status.js';
-import type { RolloutSettings } from './machine/rollout-head.js';
-import type { RolloutLeader } from './rollout-leader.js';
-import { memberWires, rolloutService } from './wires.js';
+import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { shuffle } from '../../base/random.ts';
+import { retryWhile } from '../../base/time/retry.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import { refToName } from '../devices/api/device-names.ts';
+import type { DeviceMessage, DeviceRef } from '../devices/api/device.ts';
+import { rolloutHooksOf } from '../devices/api/message-hold.ts';
+import { dialects, type FirmwareDialect } from './firmware-dialects.ts';
+import type { Progress } from './machine/firmware-status.ts';
+import type { RolloutSettings } from './machine/rollout-head.ts';
+import type { RolloutLeader } from './rollout-leader.ts';
+import { memberWires, rolloutService } from './wires.ts';
 
 export interface TrackerDeps {
   readonly host: FeatureHost;

@@ -1,5 +1,5 @@
-import { findTenant } from '../../base/tenant-names.js';
-import { storedBytesOf } from './machine/device-rows.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import { storedBytesOf } from './machine/device-rows.ts';
 
 /**
  * Maximum number of devices in all firmware rollouts of the operator (who runs the cluster), of one tenant, and of all

@@ -1,15 +1,15 @@
-import { closableGenerator, readUntil } from '../../base/closable-items.js';
-import { ClusterError } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.js';
-import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
-import { checkUsable } from '../../host/running-node.js';
-import { registry } from '../../state/registry/feature.js';
-import { resources } from '../../state/resources/feature.js';
-import type { Rollouts } from './api.js';
-import { rolloutsRef } from './rollouts-ref.js';
-import { leaderWaitMs, rolloutService, wires } from './wires.js';
+import { closableGenerator, readUntil } from '../../base/closable-items.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.ts';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
+import { checkUsable } from '../../host/running-node.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { resources } from '../../state/resources/feature.ts';
+import type { Rollouts } from './api.ts';
+import { rolloutsRef } from './rollouts-ref.ts';
+import { leaderWaitMs, rolloutService, wires } from './wires.ts';
 
 /** Implements `node.rollouts`. It does not start the feature in a cluster without rollouts. */
 export function createRolloutClient(host: FeatureHost): Rollouts {

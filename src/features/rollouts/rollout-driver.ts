@@ -4,31 +4,31 @@
  * to update, and is open until the update has ended. A check reads the connection state, version and progress of a
  * device.
  */
-import { readField } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Random } from '../../base/random.js';
-import { findTenant, toOwnName } from '../../base/tenant-names.js';
-import { createYield, visitInTurns } from '../../base/time/turns.js';
-import { waitUntil } from '../../base/time/waiting.js';
-import { zoneToOffsets } from '../../base/time/zone-offsets.js';
-import { topicSegment } from '../../base/topic.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { eachPage } from '../../host/operations/paging.js';
-import type { DeviceInfo } from '../devices/api.js';
-import type { FirmwareOrder } from '../devices/api/device-services.js';
-import { devicesOf } from '../devices/api/directory.js';
-import type { Files } from '../files/api.js';
-import { DeviceContact, isSelected } from './device-contact.js';
-import { dialects } from './firmware-dialects.js';
-import type { FirmwareStatusCache, FirmwareEvent } from './firmware-status-cache.js';
-import { type DeviceRow, isOpen, type StoredRow } from './machine/device-rows.js';
-import type { FirmwareStatus } from './machine/firmware-status.js';
-import type { RolloutHead, RolloutSettings } from './machine/rollout-head.js';
-import { RolloutMachine } from './machine/rollout-machine.js';
-import { weightOf } from './rollout-capacity.js';
-import type { RolloutChanges } from './rollout-store.js';
-import { SignedFirmware } from './signed-firmware.js';
-import type { TenantPhase } from '../../cluster/access/tenant.js';
+import { readField } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Random } from '../../base/random.ts';
+import { findTenant, toOwnName } from '../../base/tenant-names.ts';
+import { createYield, visitInTurns } from '../../base/time/turns.ts';
+import { waitUntil } from '../../base/time/waiting.ts';
+import { zoneToOffsets } from '../../base/time/zone-offsets.ts';
+import { topicSegment } from '../../base/topic.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { eachPage } from '../../host/operations/paging.ts';
+import type { DeviceInfo } from '../devices/api.ts';
+import type { FirmwareOrder } from '../devices/api/device-services.ts';
+import { devicesOf } from '../devices/api/directory.ts';
+import type { Files } from '../files/api.ts';
+import { DeviceContact, isSelected } from './device-contact.ts';
+import { dialects } from './firmware-dialects.ts';
+import type { FirmwareStatusCache, FirmwareEvent } from './firmware-status-cache.ts';
+import { type DeviceRow, isOpen, type StoredRow } from './machine/device-rows.ts';
+import type { FirmwareStatus } from './machine/firmware-status.ts';
+import type { RolloutHead, RolloutSettings } from './machine/rollout-head.ts';
+import { RolloutMachine } from './machine/rollout-machine.ts';
+import { weightOf } from './rollout-capacity.ts';
+import type { RolloutChanges } from './rollout-store.ts';
+import { SignedFirmware } from './signed-firmware.ts';
+import type { TenantPhase } from '../../cluster/access/tenant.ts';
 
 /** The services of the `RolloutLeader` that the driver of one rollout uses. */
 export interface RolloutDriverDeps {

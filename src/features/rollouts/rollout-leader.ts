@@ -3,25 +3,25 @@
  * and a row is the state of one device. An order is the message that instructs a device to update, and is open until
  * the update has ended. A rollout is retired when its document is deleted or describes another update.
  */
-import { ClusterError } from '../../base/errors.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { toOwnName } from '../../base/tenant-names.js';
-import { createYield } from '../../base/time/turns.js';
-import { sleep, waitUntil } from '../../base/time/waiting.js';
-import { healthOf } from '../../host/node-health.js';
-import type { RegistryLock } from '../../state/registry/api.js';
-import { registry } from '../../state/registry/feature.js';
-import { resources } from '../../state/resources/feature.js';
-import type { FirmwareOrder } from '../devices/api/device-services.js';
-import { isSelected } from './device-contact.js';
-import { type RolloutDriverDeps, RolloutDriver } from './rollout-driver.js';
-import { isOpen } from './machine/device-rows.js';
-import type { Progress } from './machine/firmware-status.js';
-import { createHead, isSameUpdate, replaces, type RolloutHead, type RolloutSettings } from './machine/rollout-head.js';
-import { countCapacity } from './rollout-capacity.js';
-import { readHeads, RolloutStore } from './rollout-store.js';
-import { leaderWaitMs } from './wires.js';
+import { ClusterError } from '../../base/errors.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { toOwnName } from '../../base/tenant-names.ts';
+import { createYield } from '../../base/time/turns.ts';
+import { sleep, waitUntil } from '../../base/time/waiting.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { RegistryLock } from '../../state/registry/api.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { resources } from '../../state/resources/feature.ts';
+import type { FirmwareOrder } from '../devices/api/device-services.ts';
+import { isSelected } from './device-contact.ts';
+import { type RolloutDriverDeps, RolloutDriver } from './rollout-driver.ts';
+import { isOpen } from './machine/device-rows.ts';
+import type { Progress } from './machine/firmware-status.ts';
+import { createHead, isSameUpdate, replaces, type RolloutHead, type RolloutSettings } from './machine/rollout-head.ts';
+import { countCapacity } from './rollout-capacity.ts';
+import { readHeads, RolloutStore } from './rollout-store.ts';
+import { leaderWaitMs } from './wires.ts';
 
 export interface LeaderDeps extends Pick<RolloutDriverDeps, 'host' | 'files' | 'statusCache' | 'countEvent'> {
   /** The rollout documents that this node has loaded, by name. They can lag behind the registry. */

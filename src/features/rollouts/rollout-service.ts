@@ -1,20 +1,20 @@
-import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
-import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import type { Resolved } from '../../config/field.js';
-import { choice, count, fields, list, text } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError, mayHaveRun } from '../../base/errors.js';
-import { isFailover } from '../../base/failures.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { retryPauseMs } from '../../base/time/retry.js';
-import { sleep, waitUntil } from '../../base/time/waiting.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
-import { resources } from '../../state/resources/feature.js';
-import type { RolloutStatus } from './api.js';
-import type { NodeRollouts } from './node-rollouts.js';
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.ts';
+import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import type { Resolved } from '../../config/field.ts';
+import { choice, count, fields, list, text } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError, mayHaveRun } from '../../base/errors.ts';
+import { isFailover } from '../../base/failures.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
+import { sleep, waitUntil } from '../../base/time/waiting.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
+import { resources } from '../../state/resources/feature.ts';
+import type { RolloutStatus } from './api.ts';
+import type { NodeRollouts } from './node-rollouts.ts';
 import {
   type RolloutRequest,
   deviceStates,
@@ -23,7 +23,7 @@ import {
   type rolloutContract,
   rolloutService,
   wires,
-} from './wires.js';
+} from './wires.ts';
 
 /** The running leader and its request handlers, which exist only on the node that currently leads. */
 type Term = NonNullable<NodeRollouts['term']>;

@@ -1,12 +1,12 @@
-import { readDocument } from '../../config/read.js';
-import { ClusterError } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { findTenant, toClusterName } from '../../base/tenant-names.js';
-import type { ResourceDocument } from '../../host/resource-kind.js';
-import { selectsNodes } from '../../state/resources/api/open-document.js';
-import { toName } from '../devices/api/device-names.js';
-import type { RolloutSettings, Wave } from './machine/rollout-head.js';
-import { rolloutResource } from './options.js';
+import { readDocument } from '../../config/read.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { findTenant, toClusterName } from '../../base/tenant-names.ts';
+import type { ResourceDocument } from '../../host/resource-kind.ts';
+import { selectsNodes } from '../../state/resources/api/open-document.ts';
+import { toName } from '../devices/api/device-names.ts';
+import type { RolloutSettings, Wave } from './machine/rollout-head.ts';
+import { rolloutResource } from './options.ts';
 
 /** Reads a document of the kind `rollout`. Throws `invalid-options`. */
 export function documentToSettings(document: ResourceDocument): RolloutSettings {

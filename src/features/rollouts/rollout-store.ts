@@ -1,8 +1,8 @@
-import { ClusterError, readField } from '../../base/errors.js';
-import type { Registry, RegistryLock } from '../../state/registry/api.js';
-import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
-import type { DeviceRows, StoredRow } from './machine/device-rows.js';
-import type { RolloutHead } from './machine/rollout-head.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { Registry, RegistryLock } from '../../state/registry/api.ts';
+import type { RegistryWrite } from '../../state/registry/api/registry-backend.ts';
+import type { DeviceRows, StoredRow } from './machine/device-rows.ts';
+import type { RolloutHead } from './machine/rollout-head.ts';
 
 /** The unstored changes of one rollout. `head` is undefined if it has not changed. */
 export interface RolloutChanges {

@@ -1,11 +1,11 @@
-import type { Clock } from '../../base/clock.js';
-import { errorText, readField, withoutCode } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { FirmwareOrder } from '../devices/api/device-services.js';
-import type { Files, SignedFile } from '../files/api.js';
-import { dialects } from './firmware-dialects.js';
-import type { DeviceRow } from './machine/device-rows.js';
-import type { RolloutMachine } from './machine/rollout-machine.js';
+import type { Clock } from '../../base/clock.ts';
+import { errorText, readField, withoutCode } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { FirmwareOrder } from '../devices/api/device-services.ts';
+import type { Files, SignedFile } from '../files/api.ts';
+import { dialects } from './firmware-dialects.ts';
+import type { DeviceRow } from './machine/device-rows.ts';
+import type { RolloutMachine } from './machine/rollout-machine.ts';
 
 /** How long the result of one signing is reused for further orders. */
 const reuseMs = 5000;

@@ -1,7 +1,7 @@
-import type { FeatureHost } from '../../host/feature.js';
-import { NodeRollouts } from './node-rollouts.js';
-import { rolloutHandlers } from './rollout-service.js';
-import { rolloutContract } from './wires.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import { NodeRollouts } from './node-rollouts.ts';
+import { rolloutHandlers } from './rollout-service.ts';
+import { rolloutContract } from './wires.ts';
 
 /** Registers the rollout service on this node, and enters the node in the leader election. */
 export function start(host: FeatureHost): NodeRollouts {

@@ -2,10 +2,10 @@
  * Translates the requests and responses of rollout operations for tenants. A tenant sees its rollouts, products,
  * devices and files under its own names. Inside the cluster, these have a tenant prefix, and are called cluster names.
  */
-import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
-import { readName } from '../../host/operations/tenant-call.js';
-import type { RolloutDevicePage, RolloutStatus } from './api.js';
-import type { RolloutRequest, ScopedRequest } from './wires.js';
+import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
+import { readName } from '../../host/operations/tenant-call.ts';
+import type { RolloutDevicePage, RolloutStatus } from './api.ts';
+import type { RolloutRequest, ScopedRequest } from './wires.ts';
 
 /** Translates the device scope of a tenant's caller to cluster names. The default is all devices of the tenant. */
 export function toClusterScope(input: ScopedRequest | undefined, tenant: string): ScopedRequest {

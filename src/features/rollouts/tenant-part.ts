@@ -1,9 +1,9 @@
-import { findTenant } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { TenantPart } from '../../host/tenant-part.js';
-import { registry } from '../../state/registry/feature.js';
-import { readHeads } from './rollout-store.js';
-import { rolloutsRef } from './rollouts-ref.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { TenantPart } from '../../host/tenant-part.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { readHeads } from './rollout-store.ts';
+import { rolloutsRef } from './rollouts-ref.ts';
 
 /**
  * The rollouts' implementation of the extension point `tenantParts`.

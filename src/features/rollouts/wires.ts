@@ -1,10 +1,10 @@
 /** The service of firmware rollouts. Each "wire" declares one of its methods. */
-import { call, stream } from '../../cluster/rpc/contract.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
-import type { FirmwareOrder } from '../devices/api/device-services.js';
-import type { RolloutDevicePage, RolloutDeviceQuery, RolloutStatus } from './api.js';
-import type { CachedFirmwareStatus } from './firmware-status-cache.js';
-import type { Progress } from './machine/firmware-status.js';
+import { call, stream } from '../../cluster/rpc/contract.ts';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
+import type { FirmwareOrder } from '../devices/api/device-services.ts';
+import type { RolloutDevicePage, RolloutDeviceQuery, RolloutStatus } from './api.ts';
+import type { CachedFirmwareStatus } from './firmware-status-cache.ts';
+import type { Progress } from './machine/firmware-status.ts';
 
 /** The device scope of the user on whose behalf a call is made. Without it, all devices are allowed. */
 export interface ScopedRequest {

@@ -1,10 +1,10 @@
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
-import type { RuleServices } from './api/rule-services.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.ts';
+import type { RuleServices } from './api/rule-services.ts';
 
-export type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
+export type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.ts';
 
 /**
  * A running step of a rule. It takes a message and calls `output` for each message that continues to the next steps. It

@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { shareOfHeap } from '../../base/heap-table.js';
-import type { ResourceDocument } from '../../host/resource-kind.js';
-import { type HeapPool, HeapShare } from './fields/rule-weight.js';
+import type { Clock } from '../../base/clock.ts';
+import { shareOfHeap } from '../../base/heap-table.ts';
+import type { ResourceDocument } from '../../host/resource-kind.ts';
+import { type HeapPool, HeapShare } from './fields/rule-weight.ts';
 
 type RuleIdentity = Pick<ResourceDocument, 'name' | 'tenant'>;
 

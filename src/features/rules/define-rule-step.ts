@@ -1,4 +1,4 @@
-import type { RuleStep } from './api.js';
+import type { RuleStep } from './api.ts';
 
 /**
  * Returns the step unchanged. It lets TypeScript infer the type of the settings in `compile` from the result of `read`.

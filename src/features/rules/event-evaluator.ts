@@ -1,10 +1,10 @@
-import { copyText } from '../../base/text.js';
-import type { RuleMessage } from './api.js';
-import type { RuleEvent } from './machine/rule-effects.js';
-import { singleKey } from './machine/rule-plan.js';
-import type { RuleScheduler } from './scheduling/rule-scheduler.js';
-import type { CompiledRule } from './rule-reader.js';
-import type { RuleJoins } from './state/rule-joins.js';
+import { copyText } from '../../base/text.ts';
+import type { RuleMessage } from './api.ts';
+import type { RuleEvent } from './machine/rule-effects.ts';
+import { singleKey } from './machine/rule-plan.ts';
+import type { RuleScheduler } from './scheduling/rule-scheduler.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import type { RuleJoins } from './state/rule-joins.ts';
 
 /**
  * The result of an `EventEvaluator`. For a stateful rule, it is the key of the event: the string, such as a device id,

@@ -8,45 +8,45 @@
  *
  * `document.source` is the YAML, and `document.texts` has its parsed fields, with each value as it was typed.
  */
-import { must } from '../../base/assert.js';
-import { base64ToBytes } from '../../base/base64.js';
-import type { WallClock } from '../../expression/api.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { finishNow, finishWithPauses, type Sliced } from '../../base/time/slices.js';
-import { createYield } from '../../base/time/turns.js';
-import { fields } from '../../config/kinds.js';
-import { simplify } from '../../config/similar-names.js';
-import { decodeTextFile } from '../../config/text-file.js';
-import { findPeerError } from '../../io/nodejs/optional-peers.js';
-import { followProducts, watchCompatibility } from './check/product-compatibility.js';
-import { CompiledCapacity } from './compiled-capacity.js';
-import { ruleFields } from './options.js';
-import { receiversOf } from './receivers/node-receivers.js';
-import { receiverResource } from './receivers/options.js';
-import { documentToSettings } from './receivers/receiver-settings.js';
-import type { RuleExtensions } from './api.js';
-import { compileRulesInSlices, resourceFields, type RuleLanguage } from './rule-compiler.js';
-import type { CompiledRule } from './rule-reader.js';
-import type { RuleTable } from './state/rule-host.js';
+import { must } from '../../base/assert.ts';
+import { base64ToBytes } from '../../base/base64.ts';
+import type { WallClock } from '../../expression/api.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { finishNow, finishWithPauses, type Sliced } from '../../base/time/slices.ts';
+import { createYield } from '../../base/time/turns.ts';
+import { fields } from '../../config/kinds.ts';
+import { simplify } from '../../config/similar-names.ts';
+import { decodeTextFile } from '../../config/text-file.ts';
+import { findPeerError } from '../../io/nodejs/optional-peers.ts';
+import { followProducts, watchCompatibility } from './check/product-compatibility.ts';
+import { CompiledCapacity } from './compiled-capacity.ts';
+import { ruleFields } from './options.ts';
+import { receiversOf } from './receivers/node-receivers.ts';
+import { receiverResource } from './receivers/options.ts';
+import { documentToSettings } from './receivers/receiver-settings.ts';
+import type { RuleExtensions } from './api.ts';
+import { compileRulesInSlices, resourceFields, type RuleLanguage } from './rule-compiler.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import type { RuleTable } from './state/rule-host.ts';
 import type {
   DataLoss,
   DocumentChange,
   DocumentKind,
   ResourceDocument,
   ResourceKind,
-} from '../../host/resource-kind.js';
-import type { HostNode } from '../../host/host-node.js';
-import { startRunner } from './cluster/node-runners.js';
-import type { RuleHost } from './state/rule-host.js';
-import { serveRules } from './cluster/rule-service.js';
-import { limitTenantMemory } from './cluster/tenant-memory.js';
-import { readTable } from './cluster/rule-tables.js';
-import type { FeatureHost, KindContext } from '../../host/feature.js';
-import { namesTenant } from '../../state/resources/api/open-document.js';
-import { isAllowedOrigin } from './cluster/tenant-rules.js';
-import type { RuleFileSettings, TenantReach } from './fields/file-field.js';
-import { toClusterName } from '../../base/tenant-names.js';
-import { withYaml } from '../../config/yaml.js';
+} from '../../host/resource-kind.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { startRunner } from './cluster/node-runners.ts';
+import type { RuleHost } from './state/rule-host.ts';
+import { serveRules } from './cluster/rule-service.ts';
+import { limitTenantMemory } from './cluster/tenant-memory.ts';
+import { readTable } from './cluster/rule-tables.ts';
+import type { FeatureHost, KindContext } from '../../host/feature.ts';
+import { namesTenant } from '../../state/resources/api/open-document.ts';
+import { isAllowedOrigin } from './cluster/tenant-rules.ts';
+import type { RuleFileSettings, TenantReach } from './fields/file-field.ts';
+import { toClusterName } from '../../base/tenant-names.ts';
+import { withYaml } from '../../config/yaml.ts';
 
 const { name: _name, ...fieldsWithoutName } = ruleFields.shape;
 /** A rule whose source is at most this long is compiled without yielding. */

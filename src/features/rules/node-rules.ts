@@ -1,19 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { ClusterError, readField } from '../../base/errors.js';
-import { callback, code, count, fields, list, map, text } from '../../config/kinds.js';
-import { read as readFields } from '../../config/read.js';
-import { decodeTextFile } from '../../config/text-file.js';
-import type { RuleExtensions } from './api.js';
-import type { RuleSource } from './rule-compiler.js';
-import type { RuleFault } from './rule-file-error.js';
-import type { CompiledRule } from './rule-reader.js';
-import type { HostNode } from '../../host/host-node.js';
-import { productsOf } from '../devices/api/node-products.js';
-import { type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.js';
-import { checkRunning } from '../../host/running-node.js';
-import { toBuiltInNode } from '../../host/host-of.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { callback, code, count, fields, list, map, text } from '../../config/kinds.ts';
+import { read as readFields } from '../../config/read.ts';
+import { decodeTextFile } from '../../config/text-file.ts';
+import type { RuleExtensions } from './api.ts';
+import type { RuleSource } from './rule-compiler.ts';
+import type { RuleFault } from './rule-file-error.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { productsOf } from '../devices/api/node-products.ts';
+import { type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.ts';
+import { checkRunning } from '../../host/running-node.ts';
+import { toBuiltInNode } from '../../host/host-of.ts';
 
 /** How rules run, and what a program adds to their language. */
 export interface RuleOptions extends RuleRunnerOptions, RuleExtensions {}
@@ -55,7 +55,7 @@ export async function startRules(
     compileFiles(files, node, options, (warning) =>
       parts.logger.warn('a rule file has a doubtful text', { doubt: warning }),
     ),
-    import('./cluster/node-runners.js'),
+    import('./cluster/node-runners.ts'),
   ]);
   // The node may have stopped while the files were read, or while the rules started.
   checkRunning(node);
@@ -93,9 +93,9 @@ async function compileFiles(
   readFields(filesField, files, { ownerName: 'startRules', path: ['files'] });
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
   const [{ compileRules }, { combineRuleFileErrors }, { findYamlWarnings }] = await Promise.all([
-    import('./rule-compiler.js'),
-    import('./rule-file-error.js'),
-    import('../../config/yaml-warnings.js'),
+    import('./rule-compiler.ts'),
+    import('./rule-file-error.ts'),
+    import('../../config/yaml-warnings.ts'),
   ]);
   const sources: RuleSource[] = [];
   const errors: RuleFault[] = [];

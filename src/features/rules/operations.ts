@@ -1,37 +1,37 @@
-import { alarmToDevice } from '../../cluster/access/alarm-device.js';
-import { call, stream } from '../../cluster/rpc/contract.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { toJson } from '../../base/plain-json.js';
-import { follow, nodesOf, requireService } from '../../host/operations/call-nodes.js';
-import { Live, toMessage } from '../../host/operations/live.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
-import { boolean, choice, duration, fields } from '../../config/kinds.js';
+import { alarmToDevice } from '../../cluster/access/alarm-device.ts';
+import { call, stream } from '../../cluster/rpc/contract.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { follow, nodesOf, requireService } from '../../host/operations/call-nodes.ts';
+import { Live, toMessage } from '../../host/operations/live.ts';
+import type { OperationRequest } from '../../host/operations/operation-request.ts';
+import { boolean, choice, duration, fields } from '../../config/kinds.ts';
 import {
   defineCommand,
   defineGroup,
   type GuestCommandRuntime,
   type CommandRuntime,
-} from '../../host/commands/command.js';
-import { positiveInteger, flag, optional, required, unchecked } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { eachPage, page } from '../../host/operations/paging.js';
-import { contractOf, defineWire, idempotent, type WireInput } from '../../host/operations/wire.js';
-import type { Startup } from '../../host/startup.js';
-import type { ResourceDifference, ResourceSource } from '../../state/resources/api.js';
-import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
-import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.js';
-import type { RuleCheck, RuleInfo, RulePage, DryRunRequest, TrialResult } from './cluster/rule-results.js';
-import { rulesService as rules } from './cluster/service-name.js';
-import { alarmToLine } from './commands/alarm-lines.js';
-import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
-import { muteOperations } from './mutes/mute-operations.js';
-import { receiverOperations } from './receivers/receiver-operations.js';
-import type { RuleActivity } from './rule-view.js';
-import { listInScope, toScopedRequest } from './scoped-alarms.js';
-import { unchanged } from '../../host/operations/tenant-call.js';
-import { alarmOfTenant, alarmsOfTenant, findOwnInfo, rulesOfTenant, toClusterRule } from './tenant-calls.js';
-import { pastOperations } from './dry-run/past-operations.js';
+} from '../../host/commands/command.ts';
+import { positiveInteger, flag, optional, required, unchecked } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { eachPage, page } from '../../host/operations/paging.ts';
+import { contractOf, defineWire, idempotent, type WireInput } from '../../host/operations/wire.ts';
+import type { Startup } from '../../host/startup.ts';
+import type { ResourceDifference, ResourceSource } from '../../state/resources/api.ts';
+import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.ts';
+import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.ts';
+import type { RuleCheck, RuleInfo, RulePage, DryRunRequest, TrialResult } from './cluster/rule-results.ts';
+import { rulesService as rules } from './cluster/service-name.ts';
+import { alarmToLine } from './commands/alarm-lines.ts';
+import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.ts';
+import { muteOperations } from './mutes/mute-operations.ts';
+import { receiverOperations } from './receivers/receiver-operations.ts';
+import type { RuleActivity } from './rule-view.ts';
+import { listInScope, toScopedRequest } from './scoped-alarms.ts';
+import { unchanged } from '../../host/operations/tenant-call.ts';
+import { alarmOfTenant, alarmsOfTenant, findOwnInfo, rulesOfTenant, toClusterRule } from './tenant-calls.ts';
+import { pastOperations } from './dry-run/past-operations.ts';
 
 /**
  * The input of a method. A method covers the whole cluster, or with `here` only the node that responds. An unknown rule
@@ -268,7 +268,7 @@ export const operations = [
       const query = withoutUndefined({ rule: named ?? ofRule });
       let isPartial = false;
       for await (const found of eachPage((after) => readAlarms(work, { ...query, after, limit: 1000 }))) {
-        const { readDisplayNames } = await import('../devices/api/read-display-names.js');
+        const { readDisplayNames } = await import('../devices/api/read-display-names.ts');
         const names = await readDisplayNames(work, work.json ? [] : found.alarms.map(alarmToDevice));
         for (const alarm of found.alarms) work.print(alarm, alarmToLine(alarm, names.get(alarmToDevice(alarm))));
         if (found.total === 0) work.hint(found.partial ? 'no active alarm was found' : 'no alarm is active');

@@ -4,13 +4,13 @@
  * kept per key, which is the result of `each`, such as the id of a device. `RuleReader` validates rules against these
  * declarations, and the reference manual is generated from their comments.
  */
-import type { Field } from '../../config/field.js';
-import { boolean, choice, count, duration, either, fields, having, lazy, list, map, text } from '../../config/kinds.js';
-import { retry } from '../../config/retry-field.js';
-import { alarmSeverities } from './api/rule-state.js';
-import { condition, expression, required, secret, template, topic, value, wait } from './fields/rule-kinds.js';
-import { aggregateKinds } from './machine/aggregates.js';
-import { totalKinds } from './machine/rule-plan.js';
+import type { Field } from '../../config/field.ts';
+import { boolean, choice, count, duration, either, fields, having, lazy, list, map, text } from '../../config/kinds.ts';
+import { retry } from '../../config/retry-field.ts';
+import { alarmSeverities } from './api/rule-state.ts';
+import { condition, expression, required, secret, template, topic, value, wait } from './fields/rule-kinds.ts';
+import { aggregateKinds } from './machine/aggregates.ts';
+import { totalKinds } from './machine/rule-plan.ts';
 
 const time = (expected: string): Field<unknown, number, 'optional'> => duration({ expected, bare: 'refused' });
 const timeoutMs = duration({ defaultValue: '10s', max: 2 ** 31 - 1, expected: 'a timeout, such as 10s' });

@@ -3,13 +3,13 @@
  * `outdatedHeader`. Each rule decides what that means for it, and sets or removes the header before its steps run. The
  * `command` step skips a message that has it, and the events that the rule publishes pass it on to other rules.
  */
-import { readField } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
-import { hasFields } from '../../base/value-paths.js';
-import { allOutdated, findReceivedMs, outdatedHeader } from '../../cluster/access/system-names.js';
-import type { RuleMessage } from './api.js';
-import { reportEnd } from './attributes/attribute-names.js';
-import type { RulePlan } from './machine/rule-plan.js';
+import { readField } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { hasFields } from '../../base/value-paths.ts';
+import { allOutdated, findReceivedMs, outdatedHeader } from '../../cluster/access/system-names.ts';
+import type { RuleMessage } from './api.ts';
+import { reportEnd } from './attributes/attribute-names.ts';
+import type { RulePlan } from './machine/rule-plan.ts';
 
 export function isOutdated({ headers }: RuleMessage): boolean {
   return headers[outdatedHeader] !== undefined;

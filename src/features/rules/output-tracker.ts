@@ -1,13 +1,13 @@
-import type { PublishOptions } from '../../cluster/bus/api.js';
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import type { Live, LiveList } from '../../base/collections/live-list.js';
-import { ClusterError } from '../../base/errors.js';
-import { isTransient } from '../../base/failures.js';
-import type { RuleMessage } from '../../expression/api.js';
-import type { Sinks } from '../../state/sinks/api.js';
-import { isAtLimit } from '../../state/streams/api/engine.js';
-import { joinRetries, type RetrySlot, type StepTarget } from './step-retries.js';
+import type { PublishOptions } from '../../cluster/bus/api.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Live, LiveList } from '../../base/collections/live-list.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { isTransient } from '../../base/failures.ts';
+import type { RuleMessage } from '../../expression/api.ts';
+import type { Sinks } from '../../state/sinks/api.ts';
+import { isAtLimit } from '../../state/streams/api/engine.ts';
+import { joinRetries, type RetrySlot, type StepTarget } from './step-retries.ts';
 
 /**
  * The property of a message that holds its `OutputTracker`. Steps copy messages with all their properties, so it

@@ -1,5 +1,5 @@
-import { segmentToText, type TopicPattern } from '../../base/topic.js';
-import type { BusEvent } from '../../cluster/bus/api.js';
+import { segmentToText, type TopicPattern } from '../../base/topic.ts';
+import type { BusEvent } from '../../cluster/bus/api.ts';
 
 /**
  * Returns the unescaped captures of an event, in a new object. A capture is a named wildcard in a rule's `from`, which

@@ -1,14 +1,14 @@
-import type { WallClock } from '../../expression/api.js';
-import { ClusterError } from '../../base/errors.js';
-import { finishNow, type Sliced } from '../../base/time/slices.js';
-import type { RuleExtensions, RuleSteps } from './api.js';
-import type { FindModel } from './check/model-check.js';
-import type { RuleFault } from './rule-file-error.js';
-import { RuleFile, type RuleSource } from './rule-file.js';
-import { type CompiledRule, RuleReader } from './rule-reader.js';
-import { builtInSteps, fixedSteps, tenantSteps } from './steps/built-in-steps.js';
+import type { WallClock } from '../../expression/api.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { finishNow, type Sliced } from '../../base/time/slices.ts';
+import type { RuleExtensions, RuleSteps } from './api.ts';
+import type { FindModel } from './check/model-check.ts';
+import type { RuleFault } from './rule-file-error.ts';
+import { RuleFile, type RuleSource } from './rule-file.ts';
+import { type CompiledRule, RuleReader } from './rule-reader.ts';
+import { builtInSteps, fixedSteps, tenantSteps } from './steps/built-in-steps.ts';
 
-export type { RuleSource } from './rule-file.js';
+export type { RuleSource } from './rule-file.ts';
 
 /** The additional fields that a rule has when it is a resource. */
 export const resourceFields: readonly string[] = ['kind', 'nodes', 'needs', 'tenant'];

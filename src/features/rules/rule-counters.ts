@@ -1,4 +1,4 @@
-import type { RuleCounters } from './api.js';
+import type { RuleCounters } from './api.ts';
 
 export function createRuleCounters(): RuleCounters {
   return {

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError } from '../../base/errors.ts';
 
 /** An error in a rule file, with its position. Lines and columns begin at 1, as in editors. */
 export interface RuleFault {

@@ -1,15 +1,15 @@
 import type { ParsedNode } from 'yaml';
-import { findCommonYamlMistake } from '../../config/yaml-text.js';
-import { parseYaml, type YamlDocument } from '../../config/yaml.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { ReportError } from '../../expression/api.js';
-import { ExpressionCompiler } from '../../expression/expression-compiler.js';
-import { findExample, ruleExample } from './check/field-examples.js';
-import { type FindModel, ModelCheck } from './check/model-check.js';
-import { FileField, type RuleFileSettings } from './fields/file-field.js';
-import { findChild, positionOfTag, scalarsOf, textOf } from './fields/yaml-nodes.js';
-import type { RuleFault } from './rule-file-error.js';
-import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.js';
+import { findCommonYamlMistake } from '../../config/yaml-text.ts';
+import { parseYaml, type YamlDocument } from '../../config/yaml.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { ReportError } from '../../expression/api.ts';
+import { ExpressionCompiler } from '../../expression/expression-compiler.ts';
+import { findExample, ruleExample } from './check/field-examples.ts';
+import { type FindModel, ModelCheck } from './check/model-check.ts';
+import { FileField, type RuleFileSettings } from './fields/file-field.ts';
+import { findChild, positionOfTag, scalarsOf, textOf } from './fields/yaml-nodes.ts';
+import type { RuleFault } from './rule-file-error.ts';
+import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.ts';
 
 /** A rule file: its name, which appears in error messages, and its content. */
 export interface RuleSource extends RuleFileSettings {

@@ -2,10 +2,10 @@
  * Breaks cycles of rules. The event that one rule publishes can trigger another rule, or the same one again. Each
  * published event therefore carries a header that counts its hops: the rules that it has passed through.
  */
-import { ClusterError } from '../../base/errors.js';
-import { markAsDerived, receivedHeader } from '../../cluster/access/system-names.js';
-import { orderHeader } from '../devices/api/machine/report-order.js';
-import type { RuleMessage } from './api.js';
+import { ClusterError } from '../../base/errors.ts';
+import { markAsDerived, receivedHeader } from '../../cluster/access/system-names.ts';
+import { orderHeader } from '../devices/api/machine/report-order.ts';
+import type { RuleMessage } from './api.ts';
 
 /** The header that counts the rules that an event has passed through. */
 export const hopsHeader = 'rule-hops';

@@ -6,30 +6,30 @@
  * steps, about one per CEL operator. An acknowledged event is one whose sender, such as a device, waits until the rule
  * has safely accepted it. `RuleSink` receives those events.
  */
-import { must } from '../../base/assert.js';
-import type { CancelToken } from '../../base/cancel.js';
-import type { LiveList } from '../../base/collections/live-list.js';
-import type { BusEvent } from '../../cluster/bus/api.js';
-import type { EventEvaluator } from './event-evaluator.js';
-import type { RuleAttributes } from './attributes/rule-attributes.js';
-import type { RunActions } from './flow/flow-runner.js';
-import type { OutputTracker, OpenStep } from './output-tracker.js';
-import type { OpenEvents } from './quota/open-events.js';
-import type { TenantQuota } from './quota/tenant-quota.js';
-import { tenantRequestsOf } from './quota/tenant-requests.js';
-import type { RuleMessages } from './receivers/rule-messages.js';
-import type { RuleMonitor } from './rule-monitor.js';
-import type { CompiledRule } from './rule-reader.js';
-import type { RuleSink } from './rule-sink.js';
-import type { RuleRunnerDeps, RunnerSettings } from './runner-options.js';
-import type { EventGate } from './scheduling/event-gate.js';
-import type { TenantQueue } from './scheduling/tenant-queue.js';
-import type { AlarmEnds } from './state/end-alarms.js';
-import type { KeyedRuleDeps } from './state/keyed-rule.js';
-import type { RemovedDevices } from './state/removed-devices.js';
-import type { RuleCluster, RuleHost } from './state/rule-host.js';
-import type { RuleJoins } from './state/rule-joins.js';
-import { heapToCapacity } from './state/state-capacity.js';
+import { must } from '../../base/assert.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { LiveList } from '../../base/collections/live-list.ts';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import type { EventEvaluator } from './event-evaluator.ts';
+import type { RuleAttributes } from './attributes/rule-attributes.ts';
+import type { RunActions } from './flow/flow-runner.ts';
+import type { OutputTracker, OpenStep } from './output-tracker.ts';
+import type { OpenEvents } from './quota/open-events.ts';
+import type { TenantQuota } from './quota/tenant-quota.ts';
+import { tenantRequestsOf } from './quota/tenant-requests.ts';
+import type { RuleMessages } from './receivers/rule-messages.ts';
+import type { RuleMonitor } from './rule-monitor.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import type { RuleSink } from './rule-sink.ts';
+import type { RuleRunnerDeps, RunnerSettings } from './runner-options.ts';
+import type { EventGate } from './scheduling/event-gate.ts';
+import type { TenantQueue } from './scheduling/tenant-queue.ts';
+import type { AlarmEnds } from './state/end-alarms.ts';
+import type { KeyedRuleDeps } from './state/keyed-rule.ts';
+import type { RemovedDevices } from './state/removed-devices.ts';
+import type { RuleCluster, RuleHost } from './state/rule-host.ts';
+import type { RuleJoins } from './state/rule-joins.ts';
+import { heapToCapacity } from './state/state-capacity.ts';
 
 /** The owner of the rule, which decides how the rule is prevented from stalling the node. */
 export type Tenancy =

@@ -5,16 +5,16 @@
  * The filter `where` has already run by then. The remaining ones are the application's custom filters, and the throttle
  * `everyMs` in a rule without `each`. With `each`, the throttle is part of the state that the rule keeps per key.
  */
-import { ClusterError } from '../../base/errors.js';
-import { findMissingField } from '../../expression/missing-fields.js';
-import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.js';
-import type { RunActions } from './flow/flow-runner.js';
-import type { RuleScheduler } from './scheduling/rule-scheduler.js';
-import type { NotifySteps } from './steps/notify-steps.js';
-import { createRuleCounters } from './rule-counters.js';
-import type { RuleMonitor } from './rule-monitor.js';
-import type { CompiledRule } from './rule-reader.js';
-import { type AlarmMessages, findDelay } from './steps/alarm-messages.js';
+import { ClusterError } from '../../base/errors.ts';
+import { findMissingField } from '../../expression/missing-fields.ts';
+import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.ts';
+import type { RunActions } from './flow/flow-runner.ts';
+import type { RuleScheduler } from './scheduling/rule-scheduler.ts';
+import type { NotifySteps } from './steps/notify-steps.ts';
+import { createRuleCounters } from './rule-counters.ts';
+import type { RuleMonitor } from './rule-monitor.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import { type AlarmMessages, findDelay } from './steps/alarm-messages.ts';
 
 /** The dependencies from which the steps of a rule are built. */
 export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'services'> & {

@@ -1,15 +1,15 @@
-import { read } from '../../config/read.js';
-import { assert } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Startable } from '../../base/lifecycle.js';
-import { findTenant } from '../../base/tenant-names.js';
-import type { PartialLag } from '../../host/lags.js';
-import type { RuleKeyInfo, RuleTrace } from './api/rule-state.js';
-import type { CompiledRule } from './rule-reader.js';
-import { type RuleRunnerDeps, type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.js';
-import { RunningRule } from './running-rule.js';
-import type { KeyedRule } from './state/keyed-rule.js';
+import { read } from '../../config/read.ts';
+import { assert } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Startable } from '../../base/lifecycle.ts';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { PartialLag } from '../../host/lags.ts';
+import type { RuleKeyInfo, RuleTrace } from './api/rule-state.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import { type RuleRunnerDeps, type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.ts';
+import { RunningRule } from './running-rule.ts';
+import type { KeyedRule } from './state/keyed-rule.ts';
 
 /**
  * Runs rules on this node, together with the other nodes that have loaded the same rules. Every node subscribes with

@@ -1,12 +1,12 @@
-import type { BusEvent } from '../../cluster/bus/api.js';
-import { OwnEvent, SharedEvent } from '../../cluster/bus/event.js';
-import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Claim, SinkEvent, SinkRole } from '../../state/sinks/api.js';
-import type { CompiledRule } from './rule-reader.js';
-import type { RuleSinks } from './runner-options.js';
-import type { SharedTable } from './quota/shared-tables.js';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import { OwnEvent, SharedEvent } from '../../cluster/bus/event.ts';
+import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Claim, SinkEvent, SinkRole } from '../../state/sinks/api.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import type { RuleSinks } from './runner-options.ts';
+import type { SharedTable } from './quota/shared-tables.ts';
 
 /** Number of event ids that a stateless rule remembers on one node, for deduplication. */
 const idsMax = 20_000;

@@ -2,8 +2,8 @@
  * The data with which the console and the command line show a rule: its diagram, and its activity in a dry run or a
  * tap. A dry run runs the rule on given events and sends nothing. A tap is a live trace of a running rule.
  */
-import type { StepReport } from './api/rule-services.js';
-import type { RuleOutcome } from './api/rule-state.js';
+import type { StepReport } from './api/rule-services.ts';
+import type { RuleOutcome } from './api/rule-state.ts';
 
 /** One box in the diagram of a rule. */
 export interface FlowBox {

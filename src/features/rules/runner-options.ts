@@ -1,14 +1,14 @@
 /** The dependencies, options and statistics of `RuleRunner`, which runs rules on this node. */
-import type { Given, Resolved } from '../../config/field.js';
-import { count, duration, fields } from '../../config/kinds.js';
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { Sinks } from '../../state/sinks/api.js';
-import type { RuleServices } from './api/rule-services.js';
-import type { RuleCounters } from './api.js';
-import type { RuleFailure } from './rule-monitor.js';
-import type { RuleHost } from './state/rule-host.js';
+import type { Given, Resolved } from '../../config/field.ts';
+import { count, duration, fields } from '../../config/kinds.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { Sinks } from '../../state/sinks/api.ts';
+import type { RuleServices } from './api/rule-services.ts';
+import type { RuleCounters } from './api.ts';
+import type { RuleFailure } from './rule-monitor.ts';
+import type { RuleHost } from './state/rule-host.ts';
 
 /**
  * The methods with which a rule registers as a sink and sends to other sinks. A sink is a stream, rule or bridge that

@@ -1,21 +1,21 @@
-import { must } from '../../base/assert.js';
-import { CancelSource } from '../../base/cancel.js';
-import { after, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { findOrder } from '../devices/api/machine/report-order.js';
-import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
-import type { PartialLag } from '../../host/lags.js';
-import { createEventEvaluator, type Verdict } from './event-evaluator.js';
-import { RuleAttributes } from './attributes/rule-attributes.js';
-import type { RunActions } from './flow/flow-runner.js';
-import { resolveOutdated } from './outdated-messages.js';
-import { OutputTracker } from './output-tracker.js';
-import type { RuleEvent } from './machine/rule-effects.js';
-import { messageToHeapBytes } from './quota/heap-bytes.js';
-import { OpenEvents } from './quota/open-events.js';
-import { TenantQuota } from './quota/tenant-quota.js';
-import { RuleMessages } from './receivers/rule-messages.js';
-import { RuleMonitor } from './rule-monitor.js';
+import { must } from '../../base/assert.ts';
+import { CancelSource } from '../../base/cancel.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { findOrder } from '../devices/api/machine/report-order.ts';
+import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.ts';
+import type { PartialLag } from '../../host/lags.ts';
+import { createEventEvaluator, type Verdict } from './event-evaluator.ts';
+import { RuleAttributes } from './attributes/rule-attributes.ts';
+import type { RunActions } from './flow/flow-runner.ts';
+import { resolveOutdated } from './outdated-messages.ts';
+import { OutputTracker } from './output-tracker.ts';
+import type { RuleEvent } from './machine/rule-effects.ts';
+import { messageToHeapBytes } from './quota/heap-bytes.ts';
+import { OpenEvents } from './quota/open-events.ts';
+import { TenantQuota } from './quota/tenant-quota.ts';
+import { RuleMessages } from './receivers/rule-messages.ts';
+import { RuleMonitor } from './rule-monitor.ts';
 import {
   findQuota,
   ruleHostOf,
@@ -23,25 +23,25 @@ import {
   type RuleParts,
   type RuleVersion,
   type Tenancy,
-} from './rule-parts.js';
-import { buildForEvents, buildForOutputs } from './rule-program.js';
-import type { CompiledRule } from './rule-reader.js';
-import { groupOf, RuleSink, type TakeEvent } from './rule-sink.js';
-import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
-import { EventGate } from './scheduling/event-gate.js';
-import { TenantQueue } from './scheduling/tenant-queue.js';
-import { serveAlarmRequests } from './state/serve-alarm-requests.js';
-import { AlarmEnds } from './state/end-alarms.js';
-import { followRemovals, forgetRemoved } from './state/follow-removals.js';
-import type { KeyedRule } from './state/keyed-rule.js';
-import { LatestValues } from './state/latest-values.js';
-import { RemovedDevices } from './state/removed-devices.js';
-import type { RuleCluster } from './state/rule-host.js';
-import { RuleJoins } from './state/rule-joins.js';
-import { StatefulProcessor } from './stateful-processor.js';
-import { StatelessProcessor } from './stateless-processor.js';
-import { AlarmMessages } from './steps/alarm-messages.js';
-import { NotifySteps } from './steps/notify-steps.js';
+} from './rule-parts.ts';
+import { buildForEvents, buildForOutputs } from './rule-program.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import { groupOf, RuleSink, type TakeEvent } from './rule-sink.ts';
+import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.ts';
+import { EventGate } from './scheduling/event-gate.ts';
+import { TenantQueue } from './scheduling/tenant-queue.ts';
+import { serveAlarmRequests } from './state/serve-alarm-requests.ts';
+import { AlarmEnds } from './state/end-alarms.ts';
+import { followRemovals, forgetRemoved } from './state/follow-removals.ts';
+import type { KeyedRule } from './state/keyed-rule.ts';
+import { LatestValues } from './state/latest-values.ts';
+import { RemovedDevices } from './state/removed-devices.ts';
+import type { RuleCluster } from './state/rule-host.ts';
+import { RuleJoins } from './state/rule-joins.ts';
+import { StatefulProcessor } from './stateful-processor.ts';
+import { StatelessProcessor } from './stateless-processor.ts';
+import { AlarmMessages } from './steps/alarm-messages.ts';
+import { NotifySteps } from './steps/notify-steps.ts';
 
 type Processor = StatelessProcessor | StatefulProcessor;
 

@@ -3,16 +3,16 @@
  * must then neither see nor change other alarms. The nodes that own the alarms do not filter them, so the node that
  * receives the request lists them all and selects.
  */
-import { alarmToDevice } from '../../cluster/access/alarm-device.js';
-import { hasAlarm } from '../../cluster/access/scope.js';
-import { ClusterError } from '../../base/errors.js';
-import type { PermissionHolder } from '../../host/operations/operation-request.js';
-import { eachPage } from '../../host/operations/paging.js';
-import { readHeapLimit } from '../../io/nodejs/read-heap.js';
-import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, AlarmSeverity } from './api/rule-state.js';
-import { alarmToCursor } from './state/alarm-cursor.js';
-import { PageSize } from './state/own-alarms.js';
-import { heapToCapacity } from './state/state-capacity.js';
+import { alarmToDevice } from '../../cluster/access/alarm-device.ts';
+import { hasAlarm } from '../../cluster/access/scope.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { PermissionHolder } from '../../host/operations/operation-request.ts';
+import { eachPage } from '../../host/operations/paging.ts';
+import { readHeapLimit } from '../../io/nodejs/read-heap.ts';
+import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, AlarmSeverity } from './api/rule-state.ts';
+import { alarmToCursor } from './state/alarm-cursor.ts';
+import { PageSize } from './state/own-alarms.ts';
+import { heapToCapacity } from './state/state-capacity.ts';
 
 type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 

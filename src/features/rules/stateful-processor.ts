@@ -1,18 +1,18 @@
-import { must } from '../../base/assert.js';
-import type { RuleMessage } from './api.js';
-import { findKey } from './event-evaluator.js';
-import { findTopicDevice } from './attributes/attribute-names.js';
-import { partOf } from './outdated-messages.js';
-import { findQuota, ruleHostOf, partsToKeyedDeps, type RuleParts } from './rule-parts.js';
-import type { CompiledRule } from './rule-reader.js';
-import { stateKeyOf } from './state/alarm-topic.js';
-import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
-import { isAlarm, noteAlarm } from './state/note-alarm.js';
-import { PresentState } from './state/present-state.js';
-import { createFinders } from './state/removed-devices.js';
-import type { PresentEvent, RuleCluster } from './state/rule-host.js';
-import { findDelay } from './steps/alarm-messages.js';
-import { LiveTotal } from './totals/live-total.js';
+import { must } from '../../base/assert.ts';
+import type { RuleMessage } from './api.ts';
+import { findKey } from './event-evaluator.ts';
+import { findTopicDevice } from './attributes/attribute-names.ts';
+import { partOf } from './outdated-messages.ts';
+import { findQuota, ruleHostOf, partsToKeyedDeps, type RuleParts } from './rule-parts.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import { stateKeyOf } from './state/alarm-topic.ts';
+import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.ts';
+import { isAlarm, noteAlarm } from './state/note-alarm.ts';
+import { PresentState } from './state/present-state.ts';
+import { createFinders } from './state/removed-devices.ts';
+import type { PresentEvent, RuleCluster } from './state/rule-host.ts';
+import { findDelay } from './steps/alarm-messages.ts';
+import { LiveTotal } from './totals/live-total.ts';
 
 /**
  * The part of `RunningRule` that handles a rule with state, such as alarms or windows. It connects that state with the

@@ -1,18 +1,18 @@
-import { must } from '../../base/assert.js';
-import { LiveList } from '../../base/collections/live-list.js';
-import { ClusterError } from '../../base/errors.js';
-import { Pending } from '../../base/pending.js';
-import { setVariables } from './event-evaluator.js';
-import type { RunActions } from './flow/flow-runner.js';
-import type { OutputTracker, OpenStep } from './output-tracker.js';
-import type { RuleEvent } from './machine/rule-effects.js';
-import { stuckAfterMs } from './quota/stuck-work.js';
-import { findFillMax } from './rule-hops.js';
-import { partsToKeyedDeps, type RuleParts, type RuleVersion } from './rule-parts.js';
-import type { CompiledRule } from './rule-reader.js';
-import type { KeyedRule } from './state/keyed-rule.js';
-import type { RuleCluster } from './state/rule-host.js';
-import { StoredEvents } from './state/stored-events.js';
+import { must } from '../../base/assert.ts';
+import { LiveList } from '../../base/collections/live-list.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Pending } from '../../base/pending.ts';
+import { setVariables } from './event-evaluator.ts';
+import type { RunActions } from './flow/flow-runner.ts';
+import type { OutputTracker, OpenStep } from './output-tracker.ts';
+import type { RuleEvent } from './machine/rule-effects.ts';
+import { stuckAfterMs } from './quota/stuck-work.ts';
+import { findFillMax } from './rule-hops.ts';
+import { partsToKeyedDeps, type RuleParts, type RuleVersion } from './rule-parts.ts';
+import type { CompiledRule } from './rule-reader.ts';
+import type { KeyedRule } from './state/keyed-rule.ts';
+import type { RuleCluster } from './state/rule-host.ts';
+import { StoredEvents } from './state/stored-events.ts';
 
 /**
  * The part of `RunningRule` that runs the actions for the events that have passed `where` in a stateless rule.

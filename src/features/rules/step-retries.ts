@@ -5,14 +5,14 @@
  *
  * In this file, *step* means one execution of a step, for one message. All rules of a node share one queue per target.
  */
-import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
-import type { CancelToken } from '../../base/cancel.js';
-import { after, type Clock, setSharedTimer } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { toClusterName } from '../../base/tenant-names.js';
-import { perClock } from '../../base/time/per-clock.js';
-import type { Concern } from '../../host/node-health.js';
-import { awaitTurnToAbort, stuckAfterMs } from './quota/stuck-work.js';
+import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import { after, type Clock, setSharedTimer } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { toClusterName } from '../../base/tenant-names.ts';
+import { perClock } from '../../base/time/per-clock.ts';
+import type { Concern } from '../../host/node-health.ts';
+import { awaitTurnToAbort, stuckAfterMs } from './quota/stuck-work.ts';
 
 /** The stream or bridge to which a step sends. */
 export interface StepTarget {

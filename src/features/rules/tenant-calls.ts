@@ -6,10 +6,10 @@
  *
  * In paged lists, `after` and `next` are cursors that begin with a rule name, so they are translated too.
  */
-import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
-import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
-import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
-import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-results.js';
+import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
+import { readName, type TenantCall } from '../../host/operations/tenant-call.ts';
+import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.ts';
+import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-results.ts';
 
 /** Translates the rule name in a tenant's request to its cluster name. */
 export function toClusterRule<Input extends { readonly name: string }>(input: Input, tenant: string): Input {

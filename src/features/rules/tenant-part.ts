@@ -1,16 +1,16 @@
-import { findTenant } from '../../base/tenant-names.js';
-import { bytesToText } from '../../base/text.js';
-import { within } from '../../base/time/waiting.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { TenantPart, TenantSearch } from '../../host/tenant-part.js';
-import { searchRoles } from '../../state/placement/api/role-remains.js';
-import { hasSharedData } from '../shared/api/has-shared-data.js';
-import { shared } from '../shared/feature.js';
-import type { MuteRecord } from './mutes/mute-table.js';
-import { mutesContract } from './mutes/mutes-contract.js';
-import { mutesTable } from './mutes/shared-mutes.js';
-import { rolePrefixes } from './state/role-names.js';
-import { repeatLimitMap } from './steps/repeat-limit.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import { bytesToText } from '../../base/text.ts';
+import { within } from '../../base/time/waiting.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { TenantPart, TenantSearch } from '../../host/tenant-part.ts';
+import { searchRoles } from '../../state/placement/api/role-remains.ts';
+import { hasSharedData } from '../shared/api/has-shared-data.ts';
+import { shared } from '../shared/feature.ts';
+import type { MuteRecord } from './mutes/mute-table.ts';
+import { mutesContract } from './mutes/mutes-contract.ts';
+import { mutesTable } from './mutes/shared-mutes.ts';
+import { rolePrefixes } from './state/role-names.ts';
+import { repeatLimitMap } from './steps/repeat-limit.ts';
 
 /** Timeout for reading the shared map. If no node can serve it, the search for other data must still finish. */
 const sharedTimeoutMs = 2000;

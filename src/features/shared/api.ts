@@ -1,5 +1,5 @@
 import type { Observable } from 'rxjs';
-import type { Duration } from '../../config/units.js';
+import type { Duration } from '../../config/units.ts';
 
 /**
  * Data that all nodes read and change, without a majority. Each map, counter, set or queue is held by one node, its

@@ -2,9 +2,9 @@
  * The operations on a shared map, counter, set or queue, as the node that owns it executes them. All four are a
  * `Collection`, a map from keys to JSON strings, in which the empty string means that a key has no value.
  */
-import { ClusterError } from '../../base/errors.js';
-import type { Collection, RecordWrite } from './collection.js';
-import { deletesMax, type SharedRequest, sumOf } from './shared-wire.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Collection, RecordWrite } from './collection.ts';
+import { deletesMax, type SharedRequest, sumOf } from './shared-wire.ts';
 
 /** Result of an operation. `answer` is JSON, or empty if there is no value. `writes` are the changes to store. */
 export interface OperationResult {

@@ -1,15 +1,15 @@
 import type { Observable as Stream } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
-import { inSubscriberContext } from '../../cluster/rpc/emit-in.js';
-import { CancelSource } from '../../base/cancel.js';
-import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
-import { checkJson, checkName } from '../../base/stored-values.js';
-import { topicSegment } from '../../base/topic.js';
-import type { SharedWriteOptions } from './api.js';
-import type { Replica, ReplicaChange } from './replica.js';
-import type { SharedClient } from './shared-client.js';
-import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.js';
-import { findGivenMs } from '../../config/given-time.js';
+import { inSubscriberContext } from '../../cluster/rpc/emit-in.ts';
+import { CancelSource } from '../../base/cancel.ts';
+import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
+import { checkJson, checkName } from '../../base/stored-values.ts';
+import { topicSegment } from '../../base/topic.ts';
+import type { SharedWriteOptions } from './api.ts';
+import type { Replica, ReplicaChange } from './replica.ts';
+import type { SharedClient } from './shared-client.ts';
+import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.ts';
+import { findGivenMs } from '../../config/given-time.ts';
 
 const writeOptionNames = new Set(['ttl', 'ttlMs']);
 /** Maximum time to live: about 300 years. */

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import type { RecordChange } from '../../state/placement/api.js';
-import { recordToBytes, type SharedRecord } from './shared-record.js';
-import { type Cursor, type EntryChange, isExpired, type Page } from './shared-wire.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { RecordChange } from '../../state/placement/api.ts';
+import { recordToBytes, type SharedRecord } from './shared-record.ts';
+import { type Cursor, type EntryChange, isExpired, type Page } from './shared-wire.ts';
 
 /** Maximum size of a change log, in bytes as estimated by `sizeOf`. The other size limits use the same estimate. */
 const logSizeMax = 4_000_000;

@@ -1,9 +1,9 @@
-import { CancelSource } from '../../base/cancel.js';
-import { checkInteger } from '../../base/option-checks.js';
-import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.js';
-import { CollectionHandle, valueToJson } from './collection-handle.js';
-import type { SharedClient } from './shared-client.js';
-import { type EntryChange, isExpired, sumOf } from './shared-wire.js';
+import { CancelSource } from '../../base/cancel.ts';
+import { checkInteger } from '../../base/option-checks.ts';
+import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.ts';
+import { CollectionHandle, valueToJson } from './collection-handle.ts';
+import type { SharedClient } from './shared-client.ts';
+import { type EntryChange, isExpired, sumOf } from './shared-wire.ts';
 
 /** Maps the change types of a map to those of sets and queues. */
 const itemTypes = { set: 'add', delete: 'delete' } as const;

@@ -1,18 +1,18 @@
-import { replicationFactorOf } from '../../host/replication-factor.js';
-import { defineFeature, type Feature } from '../../host/feature.js';
-import { RoleSuccession } from '../../state/placement/api/role-succession.js';
-import { hasStoredRole } from '../../state/placement/api/stored-roles.js';
-import { placement } from '../../state/placement/feature.js';
-import type { SharedData } from './api.js';
-import { createSharedData } from './create-shared-data.js';
-import type { SharedClient } from './shared-client.js';
-import { roleName } from './shared-wire.js';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
+import { defineFeature, type Feature } from '../../host/feature.ts';
+import { RoleSuccession } from '../../state/placement/api/role-succession.ts';
+import { hasStoredRole } from '../../state/placement/api/stored-roles.ts';
+import { placement } from '../../state/placement/feature.ts';
+import type { SharedData } from './api.ts';
+import { createSharedData } from './create-shared-data.ts';
+import type { SharedClient } from './shared-client.ts';
+import { roleName } from './shared-wire.ts';
 
 /** Maps, counters, sets and queues that all nodes read and change. */
 export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature({
   name: 'shared',
   needs: [placement],
-  load: () => import('./start.js'),
+  load: () => import('./start.ts'),
   api: (host) => createSharedData(() => host.use(shared)),
   onRunning: (host) => {
     // Starts the feature, so that this node stores shared data even if its own program does not use any.

@@ -1,13 +1,13 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { after, type Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import { textToBytes } from '../../base/text.js';
-import { cautiousMs } from '../../base/time/cautious-time.js';
-import type { CallResult, PlacedRole } from '../../state/placement/api.js';
-import { Collection, type RecordWrite } from './collection.js';
-import { deleteSome, operations, type OperationResult } from './changes.js';
-import { findRecord, type SharedRecord } from './shared-record.js';
-import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { textToBytes } from '../../base/text.ts';
+import { cautiousMs } from '../../base/time/cautious-time.ts';
+import type { CallResult, PlacedRole } from '../../state/placement/api.ts';
+import { Collection, type RecordWrite } from './collection.ts';
+import { deleteSome, operations, type OperationResult } from './changes.ts';
+import { findRecord, type SharedRecord } from './shared-record.ts';
+import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.ts';
 
 /** Time after the last poll of a follower or consumer at which a collection drops its change log. */
 const idleMs = 10_000;

@@ -1,4 +1,4 @@
-import { type Cursor, type EntryChange, noCursor, type Page } from './shared-wire.js';
+import { type Cursor, type EntryChange, noCursor, type Page } from './shared-wire.ts';
 
 /** A change that is visible to a program. A `delete` carries the last value. */
 export interface ReplicaChange {

@@ -1,8 +1,8 @@
-import { Ticker } from '../../base/time/ticker.js';
-import type { PlacedRole, Placement, PlacementRole } from '../../state/placement/api.js';
-import { OwnedSlot, type OwnerDeps } from './owned-slot.js';
-import { mergeRecords } from './shared-record.js';
-import { bytesToRequest, roleName } from './shared-wire.js';
+import { Ticker } from '../../base/time/ticker.ts';
+import type { PlacedRole, Placement, PlacementRole } from '../../state/placement/api.ts';
+import { OwnedSlot, type OwnerDeps } from './owned-slot.ts';
+import { mergeRecords } from './shared-record.ts';
+import { bytesToRequest, roleName } from './shared-wire.ts';
 
 const slotCount = 64;
 const tickMs = 100;

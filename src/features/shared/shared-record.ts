@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import type { RecordSide } from '../../state/placement/api.js';
-import { valueBytesMax } from './shared-wire.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import type { RecordSide } from '../../state/placement/api.ts';
+import { valueBytesMax } from './shared-wire.ts';
 
 const format = 1;
 const writer = new ByteWriter();

@@ -3,8 +3,8 @@
  * collection, with their binary encoding. A *follower* is a node that keeps a local copy. It repeats the long poll
  * `follow` to get first a snapshot, and then the changes.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
 
 /** The name under which shared data is kept in placement, the cluster's replicated store for small state. */
 export const roleName = '$shared';

@@ -1,9 +1,9 @@
-import { replicationFactorOf } from '../../host/replication-factor.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { RoleSuccession } from '../../state/placement/api/role-succession.js';
-import { placementOf } from '../../state/placement/feature.js';
-import { SharedClient } from './shared-client.js';
-import { roleName } from './shared-wire.js';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { RoleSuccession } from '../../state/placement/api/role-succession.ts';
+import { placementOf } from '../../state/placement/feature.ts';
+import { SharedClient } from './shared-client.ts';
+import { roleName } from './shared-wire.ts';
 
 /**
  * Starts shared data on a node, so that it can use and store shared maps, counters, sets and queues. They are kept in

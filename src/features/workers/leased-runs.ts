@@ -2,16 +2,16 @@
  * Settles the job runs that HTTP workers, external programs that fetch tasks, have taken from a node that has stopped
  * since. That node has stored each worker's lease with its run, so this node needs nothing from it.
  */
-import { ClusterError, errorText } from '../../base/errors.js';
-import { within } from '../../base/time/waiting.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { jobs } from '../jobs/feature.js';
-import type { SettledTask } from './api.js';
-import type { SettleEntry } from './options.js';
-import type { PendingOutcomes } from './pending-outcomes.js';
-import { readWorkId, toLeaseHolder } from './work-permissions.js';
-import { toRunResult } from './work-sources.js';
-import { entryToOutcome } from './worker-session.js';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { within } from '../../base/time/waiting.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { jobs } from '../jobs/feature.ts';
+import type { SettledTask } from './api.ts';
+import type { SettleEntry } from './options.ts';
+import type { PendingOutcomes } from './pending-outcomes.ts';
+import { readWorkId, toLeaseHolder } from './work-permissions.ts';
+import { toRunResult } from './work-sources.ts';
+import { entryToOutcome } from './worker-session.ts';
 
 /** Time for reading or renewing a lease. It is short, so that an outage does not delay a worker's other entries. */
 const timeoutMs = 1000;

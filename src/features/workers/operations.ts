@@ -4,14 +4,14 @@
  * *entries* to `settle` to complete a task, fail it or renew its lease. Any node accepts `settle`, and forwards each
  * entry to the node that the task's id names.
  */
-import { ClusterError, errorText, readField } from '../../base/errors.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { wiresOf } from '../../host/operations/wire.js';
-import type { SettledTask } from './api.js';
-import { type SettleEntry, settleFields, takeFields } from './options.js';
-import { type NodeStatus, workersContract, workersRef } from './wires.js';
-import { readWorkId, requireWork } from './work-permissions.js';
+import { ClusterError, errorText, readField } from '../../base/errors.ts';
+import type { OperationRequest } from '../../host/operations/operation-request.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { wiresOf } from '../../host/operations/wire.ts';
+import type { SettledTask } from './api.ts';
+import { type SettleEntry, settleFields, takeFields } from './options.ts';
+import { type NodeStatus, workersContract, workersRef } from './wires.ts';
+import { readWorkId, requireWork } from './work-permissions.ts';
 
 const workerMethods = wiresOf(workersContract);
 /**

@@ -3,10 +3,10 @@
  * A worker requests tasks with `take`. With `settle` it completes or fails them, or renews their *lease*, the time for
  * which it may hold a task.
  */
-import type { Resolved } from '../../config/field.js';
-import { boolean, choice, count, data, duration, fields, list, number, text } from '../../config/kinds.js';
-import { groupStrategies } from '../../cluster/bus/api.js';
-import { names, optional, required, unchecked, uncheckedFields } from '../../host/operations/inputs.js';
+import type { Resolved } from '../../config/field.ts';
+import { boolean, choice, count, data, duration, fields, list, number, text } from '../../config/kinds.ts';
+import { groupStrategies } from '../../cluster/bus/api.ts';
+import { names, optional, required, unchecked, uncheckedFields } from '../../host/operations/inputs.ts';
 
 /** Maximum number of tasks of one worker, and therefore of the entries in one renewal. */
 const tasksMax = 1000;

@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import type { SettledTask } from './api.js';
+import type { Clock } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import type { SettledTask } from './api.ts';
 
 /**
  * Maximum number of remembered outcomes. Any response to a worker can be lost, so an outcome stays until newer ones

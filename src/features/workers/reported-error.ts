@@ -1,5 +1,5 @@
-import { toErrorRecord } from '../../base/error-record.js';
-import type { SettleEntry } from './options.js';
+import { toErrorRecord } from '../../base/error-record.ts';
+import type { SettleEntry } from './options.ts';
 
 /**
  * Rebuilds what the handler of an HTTP worker has thrown, so that a job or a consumer treats it like the error of a

@@ -2,13 +2,13 @@
  * Relays the server-sent events for an HTTP worker from one node to another. A load balancer may send the worker's
  * reconnect to any node, while its session stays on the node that accepted its first request.
  */
-import { onAbort } from '../../base/abort-listener.js';
-import { CancelSource } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import { sleep } from '../../base/time/waiting.js';
-import type { SendEvents } from '../../host/operations/live.js';
-import { joinBytes } from '../../io/storage/machine/record-cursor.js';
-import type { EventChunk } from './wires.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import { CancelSource } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import type { SendEvents } from '../../host/operations/live.ts';
+import { joinBytes } from '../../io/storage/machine/record-cursor.ts';
+import type { EventChunk } from './wires.ts';
 
 /** A long event is split into chunks of this size, because its JSON can exceed the limit of a message. */
 const chunkBytesMax = 256 * 1024;

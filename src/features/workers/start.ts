@@ -1,24 +1,24 @@
-import { weighPatterns } from '../../cluster/access/pattern-size.js';
-import { onAbort } from '../../base/abort-listener.js';
-import { ClusterError } from '../../base/errors.js';
-import { estimateMutableBytes } from '../../base/heap-bytes.js';
-import { Listeners } from '../../base/listeners.js';
-import { toJson } from '../../base/plain-json.js';
-import { waitUntil, within } from '../../base/time/waiting.js';
-import type { CancelToken } from '../../base/cancel.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { usageOf } from '../../host/node-usage.js';
-import { Live, type SendEvents } from '../../host/operations/live.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
-import type { SettledTask, WorkTask } from './api.js';
-import { settleLeasedRun } from './leased-runs.js';
-import type { SettleEntry, Take } from './options.js';
-import { PendingOutcomes } from './pending-outcomes.js';
-import { responseToChunks, writeChunks } from './response-relay.js';
-import { type NodeStatus, type Resumption, workersContract } from './wires.js';
-import { readWorkId, toWorkName } from './work-permissions.js';
-import { prepareSource, type WorkSource } from './work-sources.js';
-import { WorkerSession } from './worker-session.js';
+import { weighPatterns } from '../../cluster/access/pattern-size.ts';
+import { onAbort } from '../../base/abort-listener.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { estimateMutableBytes } from '../../base/heap-bytes.ts';
+import { Listeners } from '../../base/listeners.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { waitUntil, within } from '../../base/time/waiting.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { usageOf } from '../../host/node-usage.ts';
+import { Live, type SendEvents } from '../../host/operations/live.ts';
+import type { OperationRequest } from '../../host/operations/operation-request.ts';
+import type { SettledTask, WorkTask } from './api.ts';
+import { settleLeasedRun } from './leased-runs.ts';
+import type { SettleEntry, Take } from './options.ts';
+import { PendingOutcomes } from './pending-outcomes.ts';
+import { responseToChunks, writeChunks } from './response-relay.ts';
+import { type NodeStatus, type Resumption, workersContract } from './wires.ts';
+import { readWorkId, toWorkName } from './work-permissions.ts';
+import { prepareSource, type WorkSource } from './work-sources.ts';
+import { WorkerSession } from './worker-session.ts';
 
 /**
  * Maximum number of workers on a node, since each is a handler that the other nodes must track. Further ones are

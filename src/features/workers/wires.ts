@@ -2,12 +2,12 @@
  * The interfaces between the HTTP operations for workers and the nodes that serve them. A worker may report the outcome
  * of a task (`settle`) to any node, which forwards it to the node from which the task was taken.
  */
-import { call, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { FeatureHost, FeatureRef } from '../../host/feature.js';
-import type { Live } from '../../host/operations/live.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
-import type { SettledTask, WorkTask } from './api.js';
-import type { SettleEntry, Take } from './options.js';
+import { call, defineService, stream } from '../../cluster/rpc/contract.ts';
+import type { FeatureHost, FeatureRef } from '../../host/feature.ts';
+import type { Live } from '../../host/operations/live.ts';
+import type { OperationRequest } from '../../host/operations/operation-request.ts';
+import type { SettledTask, WorkTask } from './api.ts';
+import type { SettleEntry, Take } from './options.ts';
 
 /** A node's response to an entry. */
 export interface NodeStatus extends SettledTask {

@@ -3,14 +3,14 @@
  * of a stream consumer, the calls of a service, or the events of a group. `Take` is the worker's request. This file
  * also defines the id of a task, which names the permission that is needed to report the task's outcome.
  */
-import { limitPatterns } from '../../cluster/access/pattern-size.js';
-import { isRecord } from '../../config/field-errors.js';
-import { toCamelCase } from '../../config/similar-names.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { parsePattern } from '../../base/topic.js';
-import type { PermissionHolder } from '../../host/operations/operation-request.js';
-import type { Take } from './options.js';
+import { limitPatterns } from '../../cluster/access/pattern-size.ts';
+import { isRecord } from '../../config/field-errors.ts';
+import { toCamelCase } from '../../config/similar-names.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { parsePattern } from '../../base/topic.ts';
+import type { PermissionHolder } from '../../host/operations/operation-request.ts';
+import type { Take } from './options.ts';
 
 /**
  * For each kind of work: the permission that it requires, and the required and optional fields of the request. The

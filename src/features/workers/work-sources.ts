@@ -7,32 +7,32 @@
  * A task that the worker never saw (`returned`) goes back to its source, or on to another instance or member. One-way
  * calls and group events are not stored, so they are counted as dropped if nobody else takes them.
  */
-import { call, defineService, oneWay } from '../../cluster/rpc/contract.js';
-import { isNotExecuted, notExecuted } from '../../cluster/rpc/not-executed.js';
-import { type CallContext, passedOn, type ServiceClient } from '../../cluster/rpc/service-types.js';
-import { callerHeader } from '../../cluster/access/system-names.js';
-import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
-import { aroundDelivery, reportsFailures, type SinkOptions } from '../../cluster/bus/bypass.js';
-import { groupOnlyCapability } from '../../cluster/bus/bypass-mark.js';
-import type { CancelTimer } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { every } from '../../base/time/every.js';
-import { sleep } from '../../base/time/waiting.js';
-import { findTopicError, parsePattern } from '../../base/topic.js';
-import { findMissingCapability } from '../../host/capabilities.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { PermissionHolder } from '../../host/operations/operation-request.js';
-import type { Delivery } from '../../state/streams/api.js';
-import { ConsumedEvent, MergedIterator, toSettings } from '../../state/streams/api/engine.js';
-import { streams } from '../../state/streams/feature.js';
-import { DiscardedResult } from '../jobs/api/machine/discarded-result.js';
-import { jobs } from '../jobs/feature.js';
-import type { Take } from './options.js';
-import { isKeepOption, toSampleTopic, type WorkId } from './work-permissions.js';
-import { workerMetrics } from './worker-metrics.js';
-import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.js';
+import { call, defineService, oneWay } from '../../cluster/rpc/contract.ts';
+import { isNotExecuted, notExecuted } from '../../cluster/rpc/not-executed.ts';
+import { type CallContext, passedOn, type ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { callerHeader } from '../../cluster/access/system-names.ts';
+import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.ts';
+import { aroundDelivery, reportsFailures, type SinkOptions } from '../../cluster/bus/bypass.ts';
+import { groupOnlyCapability } from '../../cluster/bus/bypass-mark.ts';
+import type { CancelTimer } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { every } from '../../base/time/every.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { findTopicError, parsePattern } from '../../base/topic.ts';
+import { findMissingCapability } from '../../host/capabilities.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { PermissionHolder } from '../../host/operations/operation-request.ts';
+import type { Delivery } from '../../state/streams/api.ts';
+import { ConsumedEvent, MergedIterator, toSettings } from '../../state/streams/api/engine.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { DiscardedResult } from '../jobs/api/machine/discarded-result.ts';
+import { jobs } from '../jobs/feature.ts';
+import type { Take } from './options.ts';
+import { isKeepOption, toSampleTopic, type WorkId } from './work-permissions.ts';
+import { workerMetrics } from './worker-metrics.ts';
+import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.ts';
 
 /**
  * Delay before a returned one-way call is resent to another worker. Workers often die together, and a one-way call to a

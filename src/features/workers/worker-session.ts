@@ -3,23 +3,23 @@
  * consumer, a service or a group of the bus. The worker holds each task under a *lease*, a time limit within which it
  * must report the outcome or renew the lease, so that the tasks of a dead worker do not stay with it.
  */
-import { onAbort } from '../../base/abort-listener.js';
-import type { CancelToken } from '../../base/cancel.js';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { Alarm } from '../../base/time/alarm.js';
-import { endsInTime, sleep } from '../../base/time/waiting.js';
-import { errorToBody, type SendEvents, toMessage, toMessageAffixes } from '../../host/operations/live.js';
-import { writeJsonToSend } from '../../io/codec/json-writer.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { SettledTask, WorkTask } from './api.js';
-import type { SettleEntry, Take } from './options.js';
-import type { PendingOutcomes } from './pending-outcomes.js';
-import { toReportedError } from './reported-error.js';
-import type { Resumption } from './wires.js';
-import { readWorkId, toLeaseHolder, type WorkId, writeWorkId } from './work-permissions.js';
-import { workerMetrics } from './worker-metrics.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import { endsInTime, sleep } from '../../base/time/waiting.ts';
+import { errorToBody, type SendEvents, toMessage, toMessageAffixes } from '../../host/operations/live.ts';
+import { writeJsonToSend } from '../../io/codec/json-writer.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { SettledTask, WorkTask } from './api.ts';
+import type { SettleEntry, Take } from './options.ts';
+import type { PendingOutcomes } from './pending-outcomes.ts';
+import { toReportedError } from './reported-error.ts';
+import type { Resumption } from './wires.ts';
+import { readWorkId, toLeaseHolder, type WorkId, writeWorkId } from './work-permissions.ts';
+import { workerMetrics } from './worker-metrics.ts';
 
 /** A task that a source offers to a worker. */
 export interface Offer {

@@ -3,10 +3,10 @@
  * cluster either through a console with a login token, or as a guest: a client of one node that does not join the
  * cluster. A `Wire` is the typed descriptor of one method of a node's built-in services.
  */
-import type { Group, ResolvedShape, Shape } from '../../config/field.js';
-import type { BuiltInService, Wire, WireInput, WireOutput } from '../operations/wire.js';
-import type { GuestNode } from './guest-node.js';
-import type { Terminal } from './terminal.js';
+import type { Group, ResolvedShape, Shape } from '../../config/field.ts';
+import type { BuiltInService, Wire, WireInput, WireOutput } from '../operations/wire.ts';
+import type { GuestNode } from './guest-node.ts';
+import type { Terminal } from './terminal.ts';
 
 /** One line or several. */
 export type Lines = string | readonly string[];

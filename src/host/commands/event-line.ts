@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
-import { toJson } from '../../base/plain-json.js';
+import type { BusEvent, Receipt } from '../../cluster/bus/api.ts';
+import { toJson } from '../../base/plain-json.ts';
 
 /** Formats an event as a human-readable line: topic, value, publisher. */
 export function eventToLine(event: BusEvent): string {

@@ -1,4 +1,4 @@
-import { ClusterError, type ErrorCode } from '../../base/errors.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.ts';
 
 /** Exit codes of the command, for scripts. `--help` prints the same table. */
 export const exitCodes = {

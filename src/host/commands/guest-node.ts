@@ -1,12 +1,12 @@
 /**
  * The interface of a guest: a program, such as the command line, that connects to one node without joining the cluster.
  */
-import type { Explanation } from '../../cluster/bus/explain.js';
-import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
-import type { SubscriptionInfo } from '../../cluster/bus/event-bus.js';
-import type { BusLinkInfo } from '../../cluster/bus/link-info.js';
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
-import type { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
+import type { Explanation } from '../../cluster/bus/explain.ts';
+import type { BusEvent, Receipt } from '../../cluster/bus/api.ts';
+import type { SubscriptionInfo } from '../../cluster/bus/event-bus.ts';
+import type { BusLinkInfo } from '../../cluster/bus/link-info.ts';
+import type { ServiceInstance } from '../../cluster/rpc/api.ts';
+import type { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.ts';
 
 /** A member of the cluster as a guest sees it. */
 export interface MemberView {

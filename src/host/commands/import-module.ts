@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError } from '../../base/errors.ts';
 
 /** Imports a user's module. Each new `version` imports it again. Rejects with `invalid-options`. */
 export async function importModule(file: string, version?: string): Promise<object> {

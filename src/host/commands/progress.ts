@@ -1,4 +1,4 @@
-import type { Terminal } from './terminal.js';
+import type { Terminal } from './terminal.ts';
 
 const intervalMs = 2000;
 

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError } from '../../base/errors.ts';
 
 /** Parses `NAME=VALUE` strings. Throws `invalid-options` for any other string; `what` names the pair in that error. */
 export function readPairs(pairs: readonly string[], what: string): Readonly<Record<string, string>> {

@@ -3,11 +3,11 @@
  * patched first, to work around cases that the library gets wrong.
  */
 import type { Sheet } from 'read-excel-file/universal';
-import { badCellMark } from '../../config/table-text.js';
-import { isDate } from '../../base/data.js';
-import { timeToText } from '../../base/date-text.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
+import { badCellMark } from '../../config/table-text.ts';
+import { isDate } from '../../base/data.ts';
+import { timeToText } from '../../base/date-text.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
 
 export interface WorkbookOptions {
   /** The name of the sheet. May be omitted if only one sheet contains a table. */

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.ts';
 
 /** The terminal of a command. Tests pass their own. */
 export interface Terminal {

@@ -1,4 +1,4 @@
-import { parseExactJson } from '../../base/parse-json.js';
+import { parseExactJson } from '../../base/parse-json.ts';
 
 /**
  * Parses a value given on the command line as JSON, falling back to the plain string, as in

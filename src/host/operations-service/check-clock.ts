@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { readMachineMs } from '../../base/time/cautious-time.js';
-import { type Finding, warnUnless } from './finding.js';
-import { invokeOnNode, type OperationsCaller, type OperationsTarget } from './operations-contract.js';
+import type { Clock } from '../../base/clock.ts';
+import { readMachineMs } from '../../base/time/cautious-time.ts';
+import { type Finding, warnUnless } from './finding.ts';
+import { invokeOnNode, type OperationsCaller, type OperationsTarget } from './operations-contract.ts';
 
 /** The clock check of `scalebus doctor`: compares the system clock of a remote node with that of this machine. */
 export async function checkClock(clock: Clock, caller: OperationsCaller, target: OperationsTarget): Promise<Finding> {

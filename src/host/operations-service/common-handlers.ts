@@ -1,8 +1,8 @@
-import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { healthOf } from '../node-health.js';
-import type { FeatureHost } from '../feature.js';
-import { drain } from './drain.js';
-import type { NodeCondition, OperationsMethods } from './operations-contract.js';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { healthOf } from '../node-health.ts';
+import type { FeatureHost } from '../feature.ts';
+import { drain } from './drain.ts';
+import type { NodeCondition, OperationsMethods } from './operations-contract.ts';
 
 /** The methods that need the registry or a data directory, and that are therefore implemented elsewhere. */
 type StateMethod =
@@ -27,8 +27,8 @@ export function createCommonHandlers(
 ): Omit<ServiceHandlers<OperationsMethods>, StateMethod> {
   return {
     condition: () => readCondition(),
-    metricLines: async (share) => (await import('../../io/metrics/metrics-page.js')).readMetricLines(node.parts, share),
-    examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition()),
+    metricLines: async (share) => (await import('../../io/metrics/metrics-page.ts')).readMetricLines(node.parts, share),
+    examine: async () => (await import('./examine-node.ts')).examineNode(node, await readCondition()),
     drain: (request, { signal }) => drain(node, request, signal),
     // The health of the node: its single points of failure, its current warnings, and notices of future failures.
     weakPoints: () => healthOf(node).weakPoints(),
@@ -36,10 +36,10 @@ export function createCommonHandlers(
     notices: () => healthOf(node).notices(),
     // Makes the gossip port echo these bytes when they arrive, to test that it is reachable.
     expectDatagram: (bytes) => node.clusterParts.ports.datagrams.expect(bytes),
-    sendLoad: async (request, { signal }) => (await import('./node-load.js')).sendLoad(node, request, signal),
+    sendLoad: async (request, { signal }) => (await import('./node-load.ts')).sendLoad(node, request, signal),
     echo: (bytes) => bytes,
     async *countEvents(topic, { signal }) {
-      yield* (await import('./node-load.js')).countEvents(node, topic, signal);
+      yield* (await import('./node-load.ts')).countEvents(node, topic, signal);
     },
   };
 }

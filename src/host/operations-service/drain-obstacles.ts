@@ -1,6 +1,6 @@
-import { ClusterError, withoutCode } from '../../base/errors.js';
-import { fetchCondition } from './legacy-condition.js';
-import type { NodeCondition, OperationsCaller } from './operations-contract.js';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
+import { fetchCondition } from './legacy-condition.ts';
+import type { NodeCondition, OperationsCaller } from './operations-contract.ts';
 
 /**
  * The reasons why a drain has to wait. A drain moves the work of a node to the others and stops it, which is only safe

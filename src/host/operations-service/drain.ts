@@ -2,15 +2,15 @@
  * The node's side of `scalebus drain`, which stops a node without endangering data or the registry's majority.
  * Concurrent drains of several nodes take turns, so that only one node stops at a time.
  */
-import { ClusterError } from '../../base/errors.js';
-import { checkInteger } from '../../base/option-checks.js';
-import type { HostNode } from '../host-node.js';
-import { after } from '../../base/clock.js';
-import { endsInTime, sleep } from '../../base/time/waiting.js';
-import { findDrainObstacles, obstaclesToText } from './drain-obstacles.js';
-import { type DrainRequest, operationsContract } from './operations-contract.js';
-import { perNode } from '../host-of.js';
-import { evacuationsOf } from '../node-modules.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkInteger } from '../../base/option-checks.ts';
+import type { HostNode } from '../host-node.ts';
+import { after } from '../../base/clock.ts';
+import { endsInTime, sleep } from '../../base/time/waiting.ts';
+import { findDrainObstacles, obstaclesToText } from './drain-obstacles.ts';
+import { type DrainRequest, operationsContract } from './operations-contract.ts';
+import { perNode } from '../host-of.ts';
+import { evacuationsOf } from '../node-modules.ts';
 
 /**
  * The drain state of a node. `claims` has a token for each pending drain request that has announced that this node

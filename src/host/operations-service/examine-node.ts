@@ -1,11 +1,11 @@
-import type { HostNode } from '../host-node.js';
-import { nodeServiceName } from '../node-version.js';
-import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
-import { judgeMachine, readMachineInfo } from './machine-checks.js';
-import { checkClock } from './check-clock.js';
-import { type NodeCondition, operationsContract } from './operations-contract.js';
-import { compareVersions, describeVersion } from './version-checks.js';
-import { type Concern, healthOf } from '../node-health.js';
+import type { HostNode } from '../host-node.ts';
+import { nodeServiceName } from '../node-version.ts';
+import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.ts';
+import { judgeMachine, readMachineInfo } from './machine-checks.ts';
+import { checkClock } from './check-clock.ts';
+import { type NodeCondition, operationsContract } from './operations-contract.ts';
+import { compareVersions, describeVersion } from './version-checks.ts';
+import { type Concern, healthOf } from '../node-health.ts';
 
 /**
  * Maximum number of peers whose clocks are compared. One wrong clock differs from all others, so a few comparisons find

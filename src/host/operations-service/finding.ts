@@ -1,5 +1,5 @@
-import { ClusterError, withoutCode } from '../../base/errors.js';
-import type { WeakPoint } from '../node-health.js';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
+import type { WeakPoint } from '../node-health.ts';
 
 /** The result of one check of `scalebus doctor`. */
 export interface Finding {

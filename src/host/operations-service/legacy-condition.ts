@@ -1,7 +1,7 @@
 /** Compatibility with nodes of release 0.2.0, which misreport the replicas of partitioned streams. */
-import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
-import { type NodeCondition, invokeOnNode, type OperationsCaller } from './operations-contract.js';
-import { describeUnreplicated, findUnreplicated, type StreamReplicas } from './unreplicated-streams.js';
+import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.ts';
+import { type NodeCondition, invokeOnNode, type OperationsCaller } from './operations-contract.ts';
+import { describeUnreplicated, findUnreplicated, type StreamReplicas } from './unreplicated-streams.ts';
 
 const timeoutMs = 3000;
 

@@ -5,8 +5,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { appendFile, mkdtemp, rm, statfs } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readFilesMax } from '../../io/transport/file-reserve.js';
-import { failure, type Finding, warnUnless } from './finding.js';
+import { readFilesMax } from '../../io/transport/file-reserve.ts';
+import { failure, type Finding, warnUnless } from './finding.ts';
 
 /** Limits and measurements of this process. A field is `undefined` if the operating system does not report it. */
 export interface MachineInfo {

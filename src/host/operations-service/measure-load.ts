@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.js';
-import type { LoadResult } from './operations-contract.js';
+import type { Clock } from '../../base/clock.ts';
+import type { LoadResult } from './operations-contract.ts';
 
 /** A benchmark that repeats one step. */
 export interface Load {

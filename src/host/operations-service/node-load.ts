@@ -1,12 +1,12 @@
 /** The two sides of `scalebus bench`, which measures events or calls between two nodes. */
 
-import { onAbort } from '../../base/abort-listener.js';
-import { ClusterError } from '../../base/errors.js';
-import { checkInteger } from '../../base/option-checks.js';
-import { Pending } from '../../base/pending.js';
-import type { HostNode } from '../host-node.js';
-import { measureLoad } from './measure-load.js';
-import { type LoadRequest, type LoadResult, invokeOnNode, operationsContract } from './operations-contract.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { checkInteger } from '../../base/option-checks.ts';
+import { Pending } from '../../base/pending.ts';
+import type { HostNode } from '../host-node.ts';
+import { measureLoad } from './measure-load.ts';
+import { type LoadRequest, type LoadResult, invokeOnNode, operationsContract } from './operations-contract.ts';
 
 /** Runs a benchmark of events or calls to another node, and checks that all arrive. */
 export function sendLoad(node: HostNode, request: LoadRequest, signal: AbortSignal): Promise<LoadResult> {

@@ -4,11 +4,11 @@
  * replicates the embedded registry, the cluster's consistent store, by Raft.
  */
 
-import { call, defineService, type MethodInput, type MethodOutput, stream } from '../../cluster/rpc/contract.js';
-import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
-import type { Finding } from './finding.js';
-import { warningsWire, noticesWire } from '../health-wire.js';
-import type { WeakPoint } from '../node-health.js';
+import { call, defineService, type MethodInput, type MethodOutput, stream } from '../../cluster/rpc/contract.ts';
+import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.ts';
+import type { Finding } from './finding.ts';
+import { warningsWire, noticesWire } from '../health-wire.ts';
+import type { WeakPoint } from '../node-health.ts';
 
 /** The state of a node that an operator must know before a change such as a drain or a backup. */
 export interface NodeCondition {

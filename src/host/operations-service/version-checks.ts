@@ -1,5 +1,5 @@
-import { ownVersion, readVersion, type VersionSource, versionToText } from '../node-version.js';
-import { type Finding, warnUnless } from './finding.js';
+import { ownVersion, readVersion, type VersionSource, versionToText } from '../node-version.ts';
+import { type Finding, warnUnless } from './finding.ts';
 
 /** The name of the finding of `compareVersions`. */
 export const versionsCheck = 'versions in the cluster';

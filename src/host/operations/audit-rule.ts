@@ -1,6 +1,6 @@
-import { isRecord } from '../../config/field-errors.js';
-import { readField } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
+import { isRecord } from '../../config/field-errors.ts';
+import { readField } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
 
 /**
  * One part of the subject of an audit entry, which says what was changed. It is one of:

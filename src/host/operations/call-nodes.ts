@@ -2,10 +2,10 @@
  * Calls the built-in services of the cluster's nodes on behalf of an operation. A `Wire` is the typed descriptor of one
  * method of such a service.
  */
-import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import { byMethod, findCapable } from '../capabilities.js';
-import type { BuiltInService, Wire, WireInput, WireOutput } from './wire.js';
+import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { byMethod, findCapable } from '../capabilities.ts';
+import type { BuiltInService, Wire, WireInput, WireOutput } from './wire.ts';
 
 /** A node whose call failed or timed out. */
 export interface MissingNode {

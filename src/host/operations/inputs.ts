@@ -2,12 +2,12 @@
  * Building blocks for declaring the inputs of operations and commands. Each input is a `Field`, which validates a
  * value. `about` is its description for `--help` and the reference.
  */
-import type { Field, Given, Presence, PresenceIn, Resolved } from '../../config/field.js';
-import { boolean, converted, count, data, either, list, text } from '../../config/kinds.js';
-import { findDurationMs } from '../../config/units.js';
-import { textToTime, timeFromNow } from '../../base/date-text.js';
-import { readPairs } from '../commands/read-pairs.js';
-import { isRecord } from '../../config/field-errors.js';
+import type { Field, Given, Presence, PresenceIn, Resolved } from '../../config/field.ts';
+import { boolean, converted, count, data, either, list, text } from '../../config/kinds.ts';
+import { findDurationMs } from '../../config/units.ts';
+import { textToTime, timeFromNow } from '../../base/date-text.ts';
+import { readPairs } from '../commands/read-pairs.ts';
+import { isRecord } from '../../config/field-errors.ts';
 
 /**
  * The type of `F` with a description. A field accepts a `Given` value and yields a `Resolved` one. Its `Presence` says

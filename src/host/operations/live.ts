@@ -1,11 +1,11 @@
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import { findDataError } from '../../base/data.js';
-import { type ErrorMarks, isServerError } from '../../base/error-marks.js';
-import { ClusterError, withoutCode } from '../../base/errors.js';
-import { type JsonAffixes, writeJsonToSend } from '../../io/codec/json-writer.js';
-import { toJson } from '../../base/plain-json.js';
-import { sleep } from '../../base/time/waiting.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import { findDataError } from '../../base/data.ts';
+import { type ErrorMarks, isServerError } from '../../base/error-marks.ts';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
+import { type JsonAffixes, writeJsonToSend } from '../../io/codec/json-writer.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { sleep } from '../../base/time/waiting.ts';
 
 /**
  * Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events.

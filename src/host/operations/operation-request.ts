@@ -6,13 +6,13 @@
  * built-in services. An *area* is a part of the console, such as `devices`, for which an account has the `view` or
  * `manage` permission.
  */
-import type { HeldItems, RetainedItems } from '../../cluster/access/held-items.js';
-import type { Principal, Permission } from '../../cluster/access/principal.js';
-import type { Usage } from '../../cluster/access/usage.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
-import type { Clock } from '../../base/clock.js';
-import type { Wire, WireInput, WireOutput } from './wire.js';
+import type { HeldItems, RetainedItems } from '../../cluster/access/held-items.ts';
+import type { Principal, Permission } from '../../cluster/access/principal.ts';
+import type { Usage } from '../../cluster/access/usage.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Wire, WireInput, WireOutput } from './wire.ts';
 
 /** The originator of a request: a console user or a shell user. */
 export interface Requester {

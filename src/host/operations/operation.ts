@@ -9,18 +9,18 @@
  * A command reaches the cluster either directly, with the cluster key, or with a user's login through the console. In
  * the second case the console checks the permission, and *relays* the call to the method.
  */
-import type { AdminArea } from '../../cluster/access/api.js';
-import type { MethodKind } from '../../cluster/rpc/api.js';
-import type { MethodDefinition } from '../../cluster/rpc/contract.js';
-import type { GivenShape, Group, ResolvedShape, Shape } from '../../config/field.js';
-import { assert } from '../../base/assert.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { ArgumentsOf, Command, CommandGroup, GuestCommandRuntime, Lines, NoFields } from '../commands/command.js';
-import type { AuditRule, SubjectField } from './audit-rule.js';
-import type { Live } from './live.js';
-import type { Requester, OperationRequest, RelayRequest, PermissionHolder } from './operation-request.js';
-import type { Wire, WireInput, WireOutput } from './wire.js';
-import { notForTenants, type TenantRule } from './tenant-call.js';
+import type { AdminArea } from '../../cluster/access/api.ts';
+import type { MethodKind } from '../../cluster/rpc/api.ts';
+import type { MethodDefinition } from '../../cluster/rpc/contract.ts';
+import type { GivenShape, Group, ResolvedShape, Shape } from '../../config/field.ts';
+import { assert } from '../../base/assert.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { ArgumentsOf, Command, CommandGroup, GuestCommandRuntime, Lines, NoFields } from '../commands/command.ts';
+import type { AuditRule, SubjectField } from './audit-rule.ts';
+import type { Live } from './live.ts';
+import type { Requester, OperationRequest, RelayRequest, PermissionHolder } from './operation-request.ts';
+import type { Wire, WireInput, WireOutput } from './wire.ts';
+import { notForTenants, type TenantRule } from './tenant-call.ts';
 
 /** An HTTP verb and a path. A segment in braces, such as `{name}`, is an input of the operation. */
 export type HttpRoute = `${'GET' | 'POST'} /api/${string}`;

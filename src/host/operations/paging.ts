@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { writeJson } from '../../io/codec/json-writer.js';
-import { toJson } from '../../base/plain-json.js';
-import { optional, nonNegativeInteger } from './inputs.js';
+import type { Clock } from '../../base/clock.ts';
+import { writeJson } from '../../io/codec/json-writer.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { optional, nonNegativeInteger } from './inputs.ts';
 
 /** One page of a long list. */
 export interface Rows<Row> {

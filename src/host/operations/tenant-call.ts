@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import { toClusterName } from '../../base/tenant-names.js';
+import { ClusterError } from '../../base/errors.ts';
+import { toClusterName } from '../../base/tenant-names.ts';
 
 /**
  * Translates the input and output of an operation's RPC method for a tenant. A tenant sees only its own objects, under

@@ -1,4 +1,4 @@
-import { isRecord } from '../../config/field-errors.js';
+import { isRecord } from '../../config/field-errors.ts';
 
 type Headers = Readonly<Record<string, string>>;
 

@@ -1,4 +1,4 @@
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
+import type { ServiceInstance } from '../../cluster/rpc/api.ts';
 import {
   type AnyMethod,
   type MethodInput,
@@ -6,8 +6,8 @@ import {
   type ContractMethods,
   defineService,
   type ServiceContract,
-} from '../../cluster/rpc/contract.js';
-import type { ErrorCode } from '../../base/errors.js';
+} from '../../cluster/rpc/contract.ts';
+import type { ErrorCode } from '../../base/errors.ts';
 
 /** A service that nodes offer to consoles, to the command line and to each other. */
 export interface BuiltInService<Name extends string = string> {

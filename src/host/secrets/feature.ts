@@ -1,8 +1,8 @@
-import { defineFeature } from '../feature.js';
-import { dataKeysOf } from '../node-data-keys.js';
-import { storeInitialKey } from './initial-key.js';
-import { KeyAgreement } from './key-agreement.js';
-import { SecretConverter } from './secret-converter.js';
+import { defineFeature } from '../feature.ts';
+import { dataKeysOf } from '../node-data-keys.ts';
+import { storeInitialKey } from './initial-key.ts';
+import { KeyAgreement } from './key-agreement.ts';
+import { SecretConverter } from './secret-converter.ts';
 
 /** Encrypts all stored secrets of the cluster with one data key. */
 export const secrets = defineFeature({

@@ -3,9 +3,9 @@
  * sign of a secret that is not encrypted with it. A node records a completed conversion only when all members have had
  * the same key for some time. Until then, the initial key tells a restarted node that it has nothing to warn of.
  */
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { FeatureHost } from '../feature.js';
-import { secretsTable } from './key-agreement.js';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { FeatureHost } from '../feature.ts';
+import { secretsTable } from './key-agreement.ts';
 
 const entryKey = 'initial';
 

@@ -1,10 +1,10 @@
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { KeyChoice } from '../data-keys.js';
-import type { FeatureHost } from '../feature.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { KeyChoice } from '../data-keys.ts';
+import type { FeatureHost } from '../feature.ts';
 
 /**
  * A service that is registered only for its tags, which are replicated to every member. Nodes without a key and older

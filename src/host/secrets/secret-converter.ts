@@ -1,17 +1,17 @@
-import type { CancelTimer } from '../../base/clock.js';
-import { errorText, withoutCode } from '../../base/errors.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { every } from '../../base/time/every.js';
-import { clockTable } from '../clock-watch.js';
-import { identityTable } from '../directory-identity.js';
-import { healthOf } from '../node-health.js';
-import type { DataKeys } from '../data-keys.js';
-import type { FeatureHost } from '../feature.js';
-import { joinTable } from '../join-marks.js';
-import { coreTag } from '../node-version.js';
-import { readInitialKey, storeInitialKey } from './initial-key.js';
-import { type KeyAgreement, type BlockingMembers, secretsTable } from './key-agreement.js';
-import { secretMetrics } from './secret-metrics.js';
+import type { CancelTimer } from '../../base/clock.ts';
+import { errorText, withoutCode } from '../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { every } from '../../base/time/every.ts';
+import { clockTable } from '../clock-watch.ts';
+import { identityTable } from '../directory-identity.ts';
+import { healthOf } from '../node-health.ts';
+import type { DataKeys } from '../data-keys.ts';
+import type { FeatureHost } from '../feature.ts';
+import { joinTable } from '../join-marks.ts';
+import { coreTag } from '../node-version.ts';
+import { readInitialKey, storeInitialKey } from './initial-key.ts';
+import { type KeyAgreement, type BlockingMembers, secretsTable } from './key-agreement.ts';
+import { secretMetrics } from './secret-metrics.ts';
 
 /** Dependencies of the converter. `currentKeyId` refers to this node's data key. */
 export interface ConverterParts {

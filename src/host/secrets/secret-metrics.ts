@@ -1,4 +1,4 @@
-import { declareGauge } from '../../io/metrics/declared-metric.js';
+import { declareGauge } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of secrets. */
 export const secretMetrics = {

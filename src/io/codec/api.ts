@@ -1,5 +1,5 @@
-import type { ByteWriter } from '../../base/bytes.js';
-import type { Sliced } from '../../base/time/slices.js';
+import type { ByteWriter } from '../../base/bytes.ts';
+import type { Sliced } from '../../base/time/slices.ts';
 
 /**
  * Encodes values as bytes and decodes them. Values are data: plain objects, arrays, strings, numbers, bigints,

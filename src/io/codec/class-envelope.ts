@@ -6,10 +6,10 @@
  * has no sets, so JSON from a client cannot forge an envelope. And sets never take the fast paths of the codec, so
  * those need no check for envelopes.
  */
-import { isPlainObject } from '../../base/data.js';
-import type { Logger } from '../../base/logger.js';
-import { textToBytes } from '../../base/text.js';
-import { decodeInstance, encodeInstance, findClassOf } from './register-class.js';
+import { isPlainObject } from '../../base/data.ts';
+import type { Logger } from '../../base/logger.ts';
+import { textToBytes } from '../../base/text.ts';
+import { decodeInstance, encodeInstance, findClassOf } from './register-class.ts';
 
 /** Called with the name of a received class that this process has not registered. */
 export type OnUnknownClass = (name: string) => void;

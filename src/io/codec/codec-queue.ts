@@ -2,11 +2,11 @@
  * Keeps the encoding and decoding of long values from blocking the event loop. Such a task is a generator that yields
  * after every few milliseconds of work (a slice), and other events run between its slices.
  */
-import type { Clock } from '../../base/clock.js';
-import { perClock } from '../../base/time/per-clock.js';
-import { type Sliced, SliceQueue } from '../../base/time/slices.js';
-import type { Codec } from './api.js';
-import { isHeavy } from './known-bytes.js';
+import type { Clock } from '../../base/clock.ts';
+import { perClock } from '../../base/time/per-clock.ts';
+import { type Sliced, SliceQueue } from '../../base/time/slices.ts';
+import type { Codec } from './api.ts';
+import { isHeavy } from './known-bytes.ts';
 
 /**
  * Returns the queue in which a node encodes and decodes its long values one at a time, so that only one has a partial

@@ -12,11 +12,11 @@ import {
   notData,
   type Replacer,
   toDataOfThisRealm,
-} from '../../base/data.js';
-import { ClusterError } from '../../base/errors.js';
-import { textToBytes } from '../../base/text.js';
-import { unwrapInstances, wrapInstance } from './class-envelope.js';
-import { encodeInstance } from './register-class.js';
+} from '../../base/data.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { textToBytes } from '../../base/text.ts';
+import { unwrapInstances, wrapInstance } from './class-envelope.ts';
+import { encodeInstance } from './register-class.ts';
 
 /**
  * Limit on the number of fields in an object, and on the bytes in a field name, that the MessagePack decoder of every

@@ -1,12 +1,12 @@
-import { ClusterError } from '../../base/errors.js';
-import { findJsonError } from '../../base/json-data.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { Codec } from './api.js';
-import { dataError, malformed, toEncodable } from './data-codec.js';
-import { toJsonBytesInSlices } from './json-writer.js';
-import { losesDigits, parseExactJson } from '../../base/parse-json.js';
-import { toJson } from '../../base/plain-json.js';
+import { ClusterError } from '../../base/errors.ts';
+import { findJsonError } from '../../base/json-data.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { Codec } from './api.ts';
+import { dataError, malformed, toEncodable } from './data-codec.ts';
+import { toJsonBytesInSlices } from './json-writer.ts';
+import { losesDigits, parseExactJson } from '../../base/parse-json.ts';
+import { toJson } from '../../base/plain-json.ts';
 
 /**
  * JSON, for people and other programs. It carries strings, finite numbers, booleans, null, arrays and plain objects.

@@ -7,14 +7,14 @@
  * There are two output styles. Most functions write like this project's `toJson`: bytes as base64, maps and sets as
  * arrays, and bigints as strings. `stringifyInSlices` and `isLongToStringify` follow plain `JSON.stringify`.
  */
-import { bytesToBase64 } from '../../base/base64.js';
-import type { Clock } from '../../base/clock.js';
-import { isPlainObject } from '../../base/data.js';
-import { findBytes, stringify, toJson } from '../../base/plain-json.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { findCodecQueue } from './codec-queue.js';
-import { eachChunk, Utf8Builder } from './utf8-builder.js';
-import { wasWide } from './wide-objects.js';
+import { bytesToBase64 } from '../../base/base64.ts';
+import type { Clock } from '../../base/clock.ts';
+import { isPlainObject } from '../../base/data.ts';
+import { findBytes, stringify, toJson } from '../../base/plain-json.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { findCodecQueue } from './codec-queue.ts';
+import { eachChunk, Utf8Builder } from './utf8-builder.ts';
+import { wasWide } from './wide-objects.ts';
 
 /** Steps per chunk. Writing a chunk takes a few milliseconds. */
 const stepsPerChunk = 16_384;

@@ -7,13 +7,13 @@
  * program may mutate an object, so each entry has a snapshot of the object, which `packKnown` compares before it reuses
  * the bytes. Only one string is cached, the most recent.
  */
-import { dataDepthMax, isData } from '../../base/data.js';
-import { estimateMutableBytes } from '../../base/heap-bytes.js';
-import { finishNow, type Sliced } from '../../base/time/slices.js';
-import { isSelfContained } from './msgpack-forms.js';
-import { packInSlices } from './sliced-writer.js';
-import { ValueSnapshot } from './value-snapshot.js';
-import { wasWide } from './wide-objects.js';
+import { dataDepthMax, isData } from '../../base/data.ts';
+import { estimateMutableBytes } from '../../base/heap-bytes.ts';
+import { finishNow, type Sliced } from '../../base/time/slices.ts';
+import { isSelfContained } from './msgpack-forms.ts';
+import { packInSlices } from './sliced-writer.ts';
+import { ValueSnapshot } from './value-snapshot.ts';
+import { wasWide } from './wide-objects.ts';
 
 /** Heap size above which a value is heavy. A smaller value is encoded within a few milliseconds. */
 const heavyBytes = 2_097_152;

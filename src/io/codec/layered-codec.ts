@@ -1,7 +1,7 @@
-import type { ByteWriter } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
+import type { ByteWriter } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.ts';
 
 /**
  * Layers a codec that a program has chosen over the base codec, which every node has. Events between two nodes that

@@ -1,10 +1,10 @@
-import { emptyBytes, retainedBytesMax } from '../../base/bytes.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { Codec, LaneCodec } from './api.js';
-import { generate } from './generate.js';
-import { LeafReader } from './leaf-reader.js';
-import { isSelfContained, plainByte } from './msgpack-forms.js';
-import { looksLikeBuffer, RawReader } from './raw-values.js';
+import { emptyBytes, retainedBytesMax } from '../../base/bytes.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { Codec, LaneCodec } from './api.ts';
+import { generate } from './generate.ts';
+import { LeafReader } from './leaf-reader.ts';
+import { isSelfContained, plainByte } from './msgpack-forms.ts';
+import { looksLikeBuffer, RawReader } from './raw-values.ts';
 
 /** Returns the value if the bytes match one specific layout, and otherwise `undefined`. */
 type LayoutReader = (reader: LeafReader) => unknown;

@@ -1,5 +1,5 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { bytesToText } from '../../base/text.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { bytesToText } from '../../base/text.ts';
 
 /** Strings up to this length are built directly, which is cheaper than calling the UTF-8 decoder. */
 const shortStringMax = 24;

@@ -6,16 +6,16 @@
  * connection. The first byte of a value names its encoding, and the self-contained ones are `plainByte` and
  * `inlineByte`.
  */
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import { OrderedTaskQueue } from '../../base/time/ordered-task-queue.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { Codec, LaneCodec } from './api.js';
-import { rememberBytes } from './known-bytes.js';
-import { inlineByte, plainByte } from './msgpack-forms.js';
-import { looksLikeByteArray } from './raw-values.js';
-import { findCodecQueue } from './codec-queue.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import { OrderedTaskQueue } from '../../base/time/ordered-task-queue.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { Codec, LaneCodec } from './api.ts';
+import { rememberBytes } from './known-bytes.ts';
+import { inlineByte, plainByte } from './msgpack-forms.ts';
+import { looksLikeByteArray } from './raw-values.ts';
+import { findCodecQueue } from './codec-queue.ts';
 
 /** Size from which a value is long. A shorter value is decoded synchronously, which is fastest. */
 const longValueBytes = 262_144;

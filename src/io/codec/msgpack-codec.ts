@@ -1,13 +1,13 @@
 import { Packr } from 'msgpackr';
-import { countCheckedMaps, hasMap } from '../../base/data.js';
-import type { Logger } from '../../base/logger.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
-import { createUnknownClassWarning, type OnUnknownClass, unwrapInstances } from './class-envelope.js';
-import { malformed, toPackable } from './data-codec.js';
-import { canGenerate } from './generate.js';
-import { gcTrigger } from './gc-trigger.js';
-import { packKnown } from './known-bytes.js';
+import { countCheckedMaps, hasMap } from '../../base/data.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.ts';
+import { createUnknownClassWarning, type OnUnknownClass, unwrapInstances } from './class-envelope.ts';
+import { malformed, toPackable } from './data-codec.ts';
+import { canGenerate } from './generate.ts';
+import { gcTrigger } from './gc-trigger.ts';
+import { packKnown } from './known-bytes.ts';
 import {
   type ByteRange,
   commonOptions,
@@ -18,10 +18,10 @@ import {
   plainByte,
   toBufferRange,
   unpack,
-} from './msgpack-forms.js';
-import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-lane.js';
-import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.js';
-import { packPlainInSlices } from './sliced-writer.js';
+} from './msgpack-forms.ts';
+import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-lane.ts';
+import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.ts';
+import { packPlainInSlices } from './sliced-writer.ts';
 
 export interface MsgpackOptions {
   /**

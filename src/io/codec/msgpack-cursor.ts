@@ -1,6 +1,6 @@
-import { bytesToText } from '../../base/text.js';
-import { malformed } from './data-codec.js';
-import { type TokenLayout, tokenToLayout } from './msgpack-scan.js';
+import { bytesToText } from '../../base/text.ts';
+import { malformed } from './data-codec.ts';
+import { type TokenLayout, tokenToLayout } from './msgpack-scan.ts';
 
 /**
  * For each *token*, the type byte that begins a MessagePack value, what follows it. `valuesPerUnit` is 1 for an array,

@@ -5,11 +5,11 @@
  * inline forms need no such definitions, and are called *self-contained*.
  */
 import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE } from 'msgpackr';
-import { type ByteWriter, retainedBytesMax } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Codec } from './api.js';
-import { malformed } from './data-codec.js';
-import type { OnUnknownClass } from './class-envelope.js';
+import { type ByteWriter, retainedBytesMax } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Codec } from './api.ts';
+import { malformed } from './data-codec.ts';
+import type { OnUnknownClass } from './class-envelope.ts';
 
 /** A codec for the self-contained forms of MessagePack. Lanes use them for values that match no definition. */
 export interface MsgpackForms extends Codec {

@@ -6,16 +6,16 @@
  * encoding it uses.
  */
 import { Packr } from 'msgpackr';
-import { ByteReader, ByteWriter, retainedBytesMax } from '../../base/bytes.js';
-import { type CheckFieldLimits, isData } from '../../base/data.js';
-import { ClusterError } from '../../base/errors.js';
-import { isWellFormed } from '../../base/text.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.js';
-import { unwrapInstances } from './class-envelope.js';
-import { checkFieldLimits, malformed, toPackable } from './data-codec.js';
-import { gcTrigger } from './gc-trigger.js';
-import { isHeavyString, packKnown } from './known-bytes.js';
+import { ByteReader, ByteWriter, retainedBytesMax } from '../../base/bytes.ts';
+import { type CheckFieldLimits, isData } from '../../base/data.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { isWellFormed } from '../../base/text.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.ts';
+import { unwrapInstances } from './class-envelope.ts';
+import { checkFieldLimits, malformed, toPackable } from './data-codec.ts';
+import { gcTrigger } from './gc-trigger.ts';
+import { isHeavyString, packKnown } from './known-bytes.ts';
 import {
   type ByteRange,
   commonOptions,
@@ -28,7 +28,7 @@ import {
   toBufferRange,
   unpack,
   writePacked,
-} from './msgpack-forms.js';
+} from './msgpack-forms.ts';
 import {
   heapPerByteMax,
   inlineMode,
@@ -36,15 +36,15 @@ import {
   plainMode,
   type ScanMode,
   sharedRecordsMax,
-} from './msgpack-scan.js';
-import { notRead, RecordReader } from './record-reader.js';
-import { RecordWriter } from './record-writer.js';
-import { isByteArray, looksLikeByteArray, RawReader, writeByteArray } from './raw-values.js';
-import { readShape, shapeMark, shapesMax } from './shape.js';
-import { ShapeCache } from './shape-cache.js';
-import { ShapeDecoder, TailReader } from './shape-decoder.js';
-import { SlicedReader, tooManyParts } from './sliced-reader.js';
-import { wasWide } from './wide-objects.js';
+} from './msgpack-scan.ts';
+import { notRead, RecordReader } from './record-reader.ts';
+import { RecordWriter } from './record-writer.ts';
+import { isByteArray, looksLikeByteArray, RawReader, writeByteArray } from './raw-values.ts';
+import { readShape, shapeMark, shapesMax } from './shape.ts';
+import { ShapeCache } from './shape-cache.ts';
+import { ShapeDecoder, TailReader } from './shape-decoder.ts';
+import { SlicedReader, tooManyParts } from './sliced-reader.ts';
+import { wasWide } from './wide-objects.ts';
 
 /**
  * The `LaneEncoder` of the built-in MessagePack codec. One instance serves all lanes to peers with the same

@@ -1,5 +1,5 @@
-import { dataDepthMax } from '../../base/data.js';
-import { isEnvelopeAt } from './class-envelope.js';
+import { dataDepthMax } from '../../base/data.ts';
+import { isEnvelopeAt } from './class-envelope.ts';
 
 /**
  * Validates received MessagePack before msgpackr decodes it, without building any values. It checks that all lengths

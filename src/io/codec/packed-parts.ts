@@ -3,8 +3,8 @@
  * beforehand, in slices that do not block the event loop. Encoding the message later only has to write its small
  * remainder around those bytes.
  */
-import { finishNow } from '../../base/time/slices.js';
-import { type PackedPart, packInSlices } from './sliced-writer.js';
+import { finishNow } from '../../base/time/slices.ts';
+import { type PackedPart, packInSlices } from './sliced-writer.ts';
 
 const partsByMessage = new WeakMap<object, PackedPart>();
 

@@ -1,12 +1,12 @@
 import { Packr } from 'msgpackr';
-import { isMap, isSet } from '../../base/data.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Sliced } from '../../base/time/slices.js';
-import type { Codec } from './api.js';
-import { malformed, toEncodable } from './data-codec.js';
-import { releaseLongBuffer, packWithoutFormByte, unpack } from './msgpack-forms.js';
-import { MsgpackScanner, plainMode } from './msgpack-scan.js';
-import { packForeignInSlices } from './sliced-writer.js';
+import { isMap, isSet } from '../../base/data.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import type { Codec } from './api.ts';
+import { malformed, toEncodable } from './data-codec.ts';
+import { releaseLongBuffer, packWithoutFormByte, unpack } from './msgpack-forms.ts';
+import { MsgpackScanner, plainMode } from './msgpack-scan.ts';
+import { packForeignInSlices } from './sliced-writer.ts';
 
 /**
  * MessagePack as other programs read and write it. Unlike the encoding between nodes, it has no leading byte that names

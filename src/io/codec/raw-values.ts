@@ -2,9 +2,9 @@
  * A fast path of the built-in MessagePack codec for values that are just a byte array, called *raw* values. An encoded
  * value begins with a form byte, which is always `plainByte` here. The MessagePack type byte (the token) follows it.
  */
-import type { ByteWriter } from '../../base/bytes.js';
-import { gcTrigger } from './gc-trigger.js';
-import { plainByte } from './msgpack-forms.js';
+import type { ByteWriter } from '../../base/bytes.ts';
+import { gcTrigger } from './gc-trigger.ts';
+import { plainByte } from './msgpack-forms.ts';
 
 /**
  * Whether a value is just a byte array. Such values are written and read here without msgpackr, which saves a copy on

@@ -1,6 +1,6 @@
-import { dataDepthMax } from '../../base/data.js';
-import { generate } from './generate.js';
-import { FastPathGate } from './fast-path-gate.js';
+import { dataDepthMax } from '../../base/data.ts';
+import { generate } from './generate.ts';
+import { FastPathGate } from './fast-path-gate.ts';
 
 /**
  * Fast path for decoding the MessagePack events of a lane, which is the stream of events from one node. It handles

@@ -1,8 +1,8 @@
-import { type ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.js';
-import { dataDepthMax } from '../../base/data.js';
-import { textInto } from '../../base/text.js';
-import { sharedByte } from './msgpack-forms.js';
-import { FastPathGate } from './fast-path-gate.js';
+import { type ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.ts';
+import { dataDepthMax } from '../../base/data.ts';
+import { textInto } from '../../base/text.ts';
+import { sharedByte } from './msgpack-forms.ts';
+import { FastPathGate } from './fast-path-gate.ts';
 
 /**
  * Fast path for encoding events as MessagePack for a lane, which is the stream of events to one node. It handles values

@@ -1,9 +1,9 @@
-import { isData, isPlainObject, notData } from '../../base/data.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import { hasToJson, instanceToData } from '../../base/instances.js';
-import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../base/option-checks.js';
-import { setJsonEncoder } from '../../base/plain-json.js';
-import type { PlainData } from './plain-data-type.js';
+import { isData, isPlainObject, notData } from '../../base/data.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { hasToJson, instanceToData } from '../../base/instances.ts';
+import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../base/option-checks.ts';
+import { setJsonEncoder } from '../../base/plain-json.ts';
+import type { PlainData } from './plain-data-type.ts';
 
 /** How the instances of a registered class are converted. */
 export interface ClassOptions<Instance, Data> {

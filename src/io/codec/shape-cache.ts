@@ -1,4 +1,4 @@
-import type { ByteWriter } from '../../base/bytes.js';
+import type { ByteWriter } from '../../base/bytes.ts';
 import {
   describeShape,
   isPlainObject,
@@ -7,9 +7,9 @@ import {
   shapesMax,
   shapeToBytes,
   signatureOf,
-} from './shape.js';
-import { generateWriter, encodedBytesMax, type ShapeWriter, TailWriter } from './shape-encoder.js';
-import { FastPathGate } from './fast-path-gate.js';
+} from './shape.ts';
+import { generateWriter, encodedBytesMax, type ShapeWriter, TailWriter } from './shape-encoder.ts';
+import { FastPathGate } from './fast-path-gate.ts';
 
 /** The encoder that owns a `ShapeCache`. */
 export interface ShapeCacheHost {

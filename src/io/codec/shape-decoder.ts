@@ -4,9 +4,9 @@
  * and the lengths of strings. The *run* holds the short Latin-1 strings back to back. The *tail* holds the other
  * strings, whose column is `inTailMark`, and the leaves of type `any`.
  */
-import { generate } from './generate.js';
-import { layoutOf, type ObjectShape, type ShapeLayout, type ShapeNode, inTailMark } from './shape.js';
-import { anyTag } from './shape-encoder.js';
+import { generate } from './generate.ts';
+import { layoutOf, type ObjectShape, type ShapeLayout, type ShapeNode, inTailMark } from './shape.ts';
+import { anyTag } from './shape-encoder.ts';
 
 /** Reads one value of a shape from `start` to `end`; `undefined` when the bytes are malformed. */
 export type ShapeReader = (bytes: Uint8Array, start: number, end: number, tail: TailReader) => unknown;

@@ -3,11 +3,11 @@
  * the types of its leaves, such as `{ id: text, power: float }`. Peers receive it once under a number, so that each
  * value needs only that number and its leaves.
  */
-import { ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.js';
-import { isData } from '../../base/data.js';
-import { checkFieldLimits } from './data-codec.js';
-import { generate } from './generate.js';
-import { layoutOf, type LeafKind, type ObjectShape, runStringMax, inTailMark } from './shape.js';
+import { ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.ts';
+import { isData } from '../../base/data.ts';
+import { checkFieldLimits } from './data-codec.ts';
+import { generate } from './generate.ts';
+import { layoutOf, type LeafKind, type ObjectShape, runStringMax, inTailMark } from './shape.ts';
 
 /**
  * Writes a value of one shape at `at`. Returns the end offset, or -1 if the value does not fit the shape.

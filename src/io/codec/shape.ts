@@ -5,8 +5,8 @@
  * An encoded value has a header and three sections: the *columns*, with a fixed size for each leaf; the *run*, with the
  * short strings back to back; and the *tail*, with everything else.
  */
-import { type ByteReader, ByteWriter } from '../../base/bytes.js';
-import { isWellFormed } from '../../base/text.js';
+import { type ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { isWellFormed } from '../../base/text.ts';
 
 /**
  * The shape of a plain object: its keys in order, and the type of the value of each. Nested plain objects are part of

@@ -6,16 +6,16 @@
  * or as *records*. A record is msgpackr's numbered list of keys. It is defined either inside the value (`inlineByte`)
  * or earlier on the *lane* (`sharedByte`), which is the stream of events from one node.
  */
-import { createNumberList, numberListMin } from '../../base/collections/number-list.js';
-import { dataDepthMax } from '../../base/data.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { type OnUnknownClass, unwrapSet } from './class-envelope.js';
-import { fieldsMax, malformed } from './data-codec.js';
-import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';
-import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
-import { findNumberBytes } from './number-tokens.js';
-import { isWideCount, markWide } from './wide-objects.js';
+import { createNumberList, numberListMin } from '../../base/collections/number-list.ts';
+import { dataDepthMax } from '../../base/data.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { type OnUnknownClass, unwrapSet } from './class-envelope.ts';
+import { fieldsMax, malformed } from './data-codec.ts';
+import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.ts';
+import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.ts';
+import { findNumberBytes } from './number-tokens.ts';
+import { isWideCount, markWide } from './wide-objects.ts';
 
 export interface SlicedReaderDeps {
   /** The keys of the records that the lane has defined. */

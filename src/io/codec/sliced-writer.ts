@@ -7,14 +7,14 @@
  * Both forms are *self-contained*: they need nothing that was sent earlier.
  */
 import { Packr } from 'msgpackr';
-import { ByteWriter } from '../../base/bytes.js';
-import { isData, isPlainObject } from '../../base/data.js';
-import { textInto } from '../../base/text.js';
-import { countSteps, type Sliced } from '../../base/time/slices.js';
-import { wrapInstance } from './class-envelope.js';
-import { fieldsMax, isNameTooLong, toEncodable } from './data-codec.js';
-import { commonOptions, inlineByte, packWithoutFormByte, plainByte } from './msgpack-forms.js';
-import { isWideCount, markWide } from './wide-objects.js';
+import { ByteWriter } from '../../base/bytes.ts';
+import { isData, isPlainObject } from '../../base/data.ts';
+import { textInto } from '../../base/text.ts';
+import { countSteps, type Sliced } from '../../base/time/slices.ts';
+import { wrapInstance } from './class-envelope.ts';
+import { fieldsMax, isNameTooLong, toEncodable } from './data-codec.ts';
+import { commonOptions, inlineByte, packWithoutFormByte, plainByte } from './msgpack-forms.ts';
+import { isWideCount, markWide } from './wide-objects.ts';
 
 /** A value that was encoded ahead of sending. */
 export interface PackedValue {

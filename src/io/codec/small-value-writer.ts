@@ -1,4 +1,4 @@
-import { plainByte } from './msgpack-forms.js';
+import { plainByte } from './msgpack-forms.ts';
 
 const bytesMax = 2048;
 const depthMax = 8;

@@ -1,5 +1,5 @@
-import { textToBytes } from '../../base/text.js';
-import type { Sliced } from '../../base/time/slices.js';
+import { textToBytes } from '../../base/text.ts';
+import type { Sliced } from '../../base/time/slices.ts';
 
 /** Encoding this many characters, or copying this many bytes into new memory, takes one or two milliseconds. */
 const [chunkLength, copiedBytesPerSlice] = [262_144, 1_048_576];

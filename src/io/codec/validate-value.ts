@@ -1,7 +1,7 @@
-import { findDataError } from '../../base/data.js';
-import { isThenable } from '../../base/thenable.js';
-import { toReceived } from './data-codec.js';
-import { encodeInstance } from './register-class.js';
+import { findDataError } from '../../base/data.ts';
+import { isThenable } from '../../base/thenable.ts';
+import { toReceived } from './data-codec.ts';
+import { encodeInstance } from './register-class.ts';
 
 /** A Standard Schema, reduced to what validation needs. */
 interface Schema<Result> {

@@ -1,6 +1,6 @@
-import { isNumberList } from '../../base/collections/number-list.js';
-import { isData, isDate } from '../../base/data.js';
-import { countSteps, type Sliced } from '../../base/time/slices.js';
+import { isNumberList } from '../../base/collections/number-list.ts';
+import { isData, isDate } from '../../base/data.ts';
+import { countSteps, type Sliced } from '../../base/time/slices.ts';
 
 /** Steps per slice, where one step is one part of the value. A slice takes two to five milliseconds. */
 const stepsPerSlice = 16_384;

@@ -1,7 +1,7 @@
 /** Selects the proxy for a request. */
-import { type Address, findAddress, isLoopbackHost } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import { findIp, findIpRange, isInRange } from '../../base/ip-range.js';
+import { type Address, findAddress, isLoopbackHost } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { findIp, findIpRange, isInRange } from '../../base/ip-range.ts';
 
 /** A forward proxy for HTTP. */
 export interface HttpProxy extends Address {

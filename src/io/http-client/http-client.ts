@@ -2,15 +2,15 @@ import http from 'node:http';
 import https from 'node:https';
 import { promisify } from 'node:util';
 import { brotliDecompress, inflateRaw, unzip } from 'node:zlib';
-import { onAbort } from '../../base/abort-listener.js';
-import type { Address } from '../../base/address.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { TurnBudget } from '../../base/time/turn-budget.js';
-import type { ConnectTls } from '../tls/tls-options.js';
-import { decodeResponseBody } from './response-text.js';
-import { findProxy, type HttpProxy } from './find-proxy.js';
-import { ProxyRoute } from './proxy-route.js';
-import { throttleResponse } from './throttle-response.js';
+import { onAbort } from '../../base/abort-listener.ts';
+import type { Address } from '../../base/address.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { TurnBudget } from '../../base/time/turn-budget.ts';
+import type { ConnectTls } from '../tls/tls-options.ts';
+import { decodeResponseBody } from './response-text.ts';
+import { findProxy, type HttpProxy } from './find-proxy.ts';
+import { ProxyRoute } from './proxy-route.ts';
+import { throttleResponse } from './throttle-response.ts';
 
 /** One request. With `tls` it is HTTPS. */
 export interface HttpRequest extends Address {

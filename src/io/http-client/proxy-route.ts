@@ -3,10 +3,10 @@ import https from 'node:https';
 import { isIP, type Socket } from 'node:net';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { callbackify } from 'node:util';
-import { type Address, addressToText } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import { findSystemCode } from '../transport/transport-errors.js';
-import type { HttpProxy } from './find-proxy.js';
+import { type Address, addressToText } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { findSystemCode } from '../transport/transport-errors.ts';
+import type { HttpProxy } from './find-proxy.ts';
 
 /** A request, as Node.js takes it. */
 export interface RouteRequest extends Address, Omit<https.RequestOptions, keyof Address | 'headers'> {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { TurnBudget } from '../../base/time/turn-budget.js';
+import type { TurnBudget } from '../../base/time/turn-budget.ts';
 
 /**
  * Delays the next response on this socket until `budget` allows it. The budget limits how many responses are read in

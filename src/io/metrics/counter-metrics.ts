@@ -1,6 +1,6 @@
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import type { MetricLabels, Metrics } from './api.js';
-import { keepUpdated } from './metric-updates.js';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import type { MetricLabels, Metrics } from './api.ts';
+import { keepUpdated } from './metric-updates.ts';
 
 /**
  * The current numbers of one metric. `events` are counters, each with its key as the label `event`. `value` is a gauge.

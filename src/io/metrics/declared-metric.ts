@@ -3,10 +3,10 @@
  * `npm run reference` generates a row from each declaration, with the help string followed by the doc comment. Unlike
  * the help, the doc comment adds nothing to the size of the package.
  */
-import type { Counter, Gauge, MetricLabels, Metrics } from './api.js';
-import type { CounterReading } from './counter-metrics.js';
-import { Latency } from './latency.js';
-import { noMetrics } from './no-metrics.js';
+import type { Counter, Gauge, MetricLabels, Metrics } from './api.ts';
+import type { CounterReading } from './counter-metrics.ts';
+import { Latency } from './latency.ts';
+import { noMetrics } from './no-metrics.ts';
 
 /** The labels of one series. */
 export type Labels<Label extends string> = Readonly<Record<Label, string>>;

@@ -1,5 +1,5 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import type { Histogram } from './api.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import type { Histogram } from './api.ts';
 
 /** Number of operations per window that are all timed. Further ones are sampled. */
 const unsampledMax = 100;

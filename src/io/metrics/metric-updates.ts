@@ -3,12 +3,12 @@
  * the `Metrics`. The node's built-in metrics run the updates just before they are read. An implementation that a
  * program has supplied gives no such signal, so a timer runs its updates.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { onGrid } from '../../base/time/grid.js';
-import { visitInTurns } from '../../base/time/turns.js';
-import type { Metrics } from './api.js';
-import { noMetrics } from './no-metrics.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import { visitInTurns } from '../../base/time/turns.ts';
+import type { Metrics } from './api.ts';
+import { noMetrics } from './no-metrics.ts';
 
 const updates = new WeakMap<Metrics, Set<() => void>>();
 

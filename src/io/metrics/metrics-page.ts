@@ -3,17 +3,17 @@
  * processes serve one page, each formats its own metrics within an equal share of the limit, and the results are
  * merged. A *family* is all series with one metric name.
  */
-import { buildCommit } from '../../base/build-commit.js';
-import type { Clock } from '../../base/clock.js';
-import { textToBytes, utf8Length } from '../../base/text.js';
-import { packageVersion } from '../../base/version.js';
-import type { Metrics } from './api.js';
-import { type FamilyReader, headToText, seriesToText } from './metrics-text.js';
-import { updatesOf } from './metric-updates.js';
-import { isUnlimited, ProcessMetrics } from './process-metrics.js';
-import { shareTurns, type VisitInTurns, visitInTurns } from '../../base/time/turns.js';
-import { readProcessUsage } from './process-usage.js';
-import { usageMetrics } from './usage-metrics.js';
+import { buildCommit } from '../../base/build-commit.ts';
+import type { Clock } from '../../base/clock.ts';
+import { textToBytes, utf8Length } from '../../base/text.ts';
+import { packageVersion } from '../../base/version.ts';
+import type { Metrics } from './api.ts';
+import { type FamilyReader, headToText, seriesToText } from './metrics-text.ts';
+import { updatesOf } from './metric-updates.ts';
+import { isUnlimited, ProcessMetrics } from './process-metrics.ts';
+import { shareTurns, type VisitInTurns, visitInTurns } from '../../base/time/turns.ts';
+import { readProcessUsage } from './process-usage.ts';
+import { usageMetrics } from './usage-metrics.ts';
 
 /** Identifies a process among those that share one `/metrics` page. */
 export interface ProcessShare {

@@ -2,7 +2,7 @@
  * Formats metrics in the text format of Prometheus. A *family* is one metric name, and a *series* is its value for one
  * set of labels.
  */
-import type { MetricLabels } from './api.js';
+import type { MetricLabels } from './api.ts';
 
 /** All series of one name. */
 export type MetricFamily =

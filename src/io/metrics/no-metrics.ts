@@ -1,4 +1,4 @@
-import type { Counter, Gauge, Histogram, Metrics } from './api.js';
+import type { Counter, Gauge, Histogram, Metrics } from './api.ts';
 
 const counter: Counter = { add: () => undefined };
 const gauge: Gauge = { set: () => undefined };

@@ -1,7 +1,7 @@
-import { assert } from '../../base/assert.js';
-import { utf8Length } from '../../base/text.js';
-import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './api.js';
-import { updateOnRead, updatesOf } from './metric-updates.js';
+import { assert } from '../../base/assert.ts';
+import { utf8Length } from '../../base/text.ts';
+import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './api.ts';
+import { updateOnRead, updatesOf } from './metric-updates.ts';
 import {
   type FamilyReader,
   type HistogramSample,
@@ -9,7 +9,7 @@ import {
   type MetricFamily,
   metricsToText,
   type SeriesSample,
-} from './metrics-text.js';
+} from './metrics-text.ts';
 
 export interface ProcessMetricsOptions {
   /**

@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
-import { countDroppedLines } from '../nodejs/print-or-drop.js';
-import { usageMetrics } from './usage-metrics.js';
+import { countDroppedLines } from '../nodejs/print-or-drop.ts';
+import { usageMetrics } from './usage-metrics.ts';
 
 /** The resource usage of a process. */
 export interface ProcessUsage {

@@ -1,5 +1,5 @@
-import type { Logger } from '../../base/logger.js';
-import type { MetricLabels, Metrics } from './api.js';
+import type { Logger } from '../../base/logger.ts';
+import type { MetricLabels, Metrics } from './api.ts';
 
 /**
  * Wraps the `Metrics` of a program, so that an error thrown by them is logged and does not affect any event or call.

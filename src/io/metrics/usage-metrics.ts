@@ -1,4 +1,4 @@
-import { declareCounter, declareGauge } from './declared-metric.js';
+import { declareCounter, declareGauge } from './declared-metric.ts';
 
 /** The metrics that only `/metrics` has. */
 export const usageMetrics = {

@@ -1,8 +1,8 @@
-import type { Clock } from '../../base/clock.js';
-import { Alarm } from '../../base/time/alarm.js';
-import type { Connection, ConnectionHandlers } from '../transport/connections.js';
-import { type ClientEffects, type ClientLimits, ClientMachine } from './machine/client/client-machine.js';
-import type { ClientLogin } from './machine/client/client-packets.js';
+import type { Clock } from '../../base/clock.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import type { Connection, ConnectionHandlers } from '../transport/connections.ts';
+import { type ClientEffects, type ClientLimits, ClientMachine } from './machine/client/client-machine.ts';
+import type { ClientLogin } from './machine/client/client-packets.ts';
 
 /** Callbacks of the code that uses a `ClientConnection`. */
 export interface ClientOwner<Token> extends ClientEffects<Token>, Pick<ConnectionHandlers, 'onClosed'> {

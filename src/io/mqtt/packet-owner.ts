@@ -1,4 +1,4 @@
-import type { PeerCertificate } from '../transport/connections.js';
+import type { PeerCertificate } from '../transport/connections.ts';
 
 /**
  * The interface between an MQTT listener, which owns the sockets, and the broker. The listener splits the byte stream

@@ -1,5 +1,5 @@
-import { code, either, withMethods } from '../../config/kinds.js';
-import { errorToLogText, isError, readField } from '../../base/errors.js';
+import { code, either, withMethods } from '../../config/kinds.ts';
+import { errorToLogText, isError, readField } from '../../base/errors.ts';
 import {
   completeLogger,
   createLogger,
@@ -8,16 +8,16 @@ import {
   type Logger,
   type LogLevel,
   silentLogger,
-} from '../../base/logger.js';
+} from '../../base/logger.ts';
 import {
   type LogEntry,
   RepeatLimitLogger,
   logEntryToJson,
   logEntryToLine,
   logEntryToString,
-} from './repeat-limit-logger.js';
-import { NodeClock } from './node-clock.js';
-import { printOrDrop } from './print-or-drop.js';
+} from './repeat-limit-logger.ts';
+import { NodeClock } from './node-clock.ts';
+import { printOrDrop } from './print-or-drop.ts';
 
 /** A NestJS-style logger: it has `log` instead of `info`, and takes no fields. */
 export interface TextLogger extends Omit<GivenLogger, 'info'> {

@@ -1,7 +1,7 @@
 import { promisify } from 'node:util';
 import { constants, deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
-import { ClusterError } from '../../base/errors.js';
-import type { Compressor } from '../codec/compressor.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Compressor } from '../codec/compressor.ts';
 
 /** Uses the fastest compression level, which saves almost as much on slow links as the higher ones. */
 const options = { level: constants.Z_BEST_SPEED };

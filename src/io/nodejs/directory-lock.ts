@@ -3,8 +3,8 @@ import { mkdtemp, open, readdir, realpath, rename, rm, symlink } from 'node:fs/p
 import { createConnection, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterError } from '../../base/errors.js';
-import { utf8Length } from '../../base/text.js';
+import { ClusterError } from '../../base/errors.ts';
+import { utf8Length } from '../../base/text.ts';
 
 /**
  * Locks a directory for this process, and returns the function that releases the lock. Rejects with `in-use` if another

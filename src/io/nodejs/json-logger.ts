@@ -1,11 +1,11 @@
-import type { Clock } from '../../base/clock.js';
-import { errorText, errorToLogText, isError } from '../../base/errors.js';
-import { isStackSuppressed } from '../../base/handler-bugs.js';
-import { cutForLog, escapeControls } from '../../base/log-text.js';
-import { includesLevel, type LogFields, type Logger, type LogLevel, logLevels } from '../../base/logger.js';
-import { checkOptionNames, checkWord } from '../../base/option-checks.js';
-import { NodeClock } from './node-clock.js';
-import { printOrDrop } from './print-or-drop.js';
+import type { Clock } from '../../base/clock.ts';
+import { errorText, errorToLogText, isError } from '../../base/errors.ts';
+import { isStackSuppressed } from '../../base/handler-bugs.ts';
+import { cutForLog, escapeControls } from '../../base/log-text.ts';
+import { includesLevel, type LogFields, type Logger, type LogLevel, logLevels } from '../../base/logger.ts';
+import { checkOptionNames, checkWord } from '../../base/option-checks.ts';
+import { NodeClock } from './node-clock.ts';
+import { printOrDrop } from './print-or-drop.ts';
 
 /** Options of `JsonLogger`. */
 export interface JsonLoggerOptions {

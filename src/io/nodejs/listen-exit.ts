@@ -1,4 +1,4 @@
-import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
 
 const listeners = new Listeners<void>();
 const notifyListeners = (): void => listeners.tell();

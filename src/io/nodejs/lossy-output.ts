@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { BoundedQueue } from '../../base/collections/bounded-queue.js';
-import { errorText, readField } from '../../base/errors.js';
-import { Alarm } from '../../base/time/alarm.js';
+import type { Clock } from '../../base/clock.ts';
+import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import { errorText, readField } from '../../base/errors.ts';
+import { Alarm } from '../../base/time/alarm.ts';
 
 export interface LossyOutputDeps {
   readonly clock: Clock;

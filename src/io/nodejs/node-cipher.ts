@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, randomFillSync } from 'node:crypto';
-import { assert } from '../../base/assert.js';
-import type { Cipher } from '../../base/secrets.js';
+import { assert } from '../../base/assert.ts';
+import type { Cipher } from '../../base/secrets.ts';
 
 /**
  * AES-256-GCM (NIST SP 800-38D) using Node's OpenSSL. An encrypted message consists of the nonce (12 bytes), the

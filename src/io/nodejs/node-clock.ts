@@ -13,9 +13,9 @@ import {
   toMonotonicMs,
   toWallMs,
   type WallMs,
-} from '../../base/clock.js';
-import { machineToWallMs } from '../../base/time/cautious-time.js';
-import { runOutside } from './async-context.js';
+} from '../../base/clock.ts';
+import { machineToWallMs } from '../../base/time/cautious-time.ts';
+import { runOutside } from './async-context.ts';
 
 /**
  * The real timer functions of Node.js. A test runner may replace the global ones with fake timers. The clock then sets

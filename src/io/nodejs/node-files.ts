@@ -1,12 +1,12 @@
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, rmdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ClusterError, type ErrorCode } from '../../base/errors.js';
-import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js';
-import { lockDirectory } from './directory-lock.js';
-import { findSystemCode } from '../transport/transport-errors.js';
-import { fileMode, directoryMode } from './private-directory.js';
-import { fromDiskName, retryWhileBlocked, toDiskPath } from './windows-files.js';
+import { ClusterError, type ErrorCode } from '../../base/errors.ts';
+import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.ts';
+import { lockDirectory } from './directory-lock.ts';
+import { findSystemCode } from '../transport/transport-errors.ts';
+import { fileMode, directoryMode } from './private-directory.ts';
+import { fromDiskName, retryWhileBlocked, toDiskPath } from './windows-files.ts';
 
 /** A data directory on a real disk. */
 export class NodeFiles implements Files {

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { type Random, SeededRandom } from '../../base/random.js';
+import { type Random, SeededRandom } from '../../base/random.ts';
 
 /** Random numbers for a real process: the seeded generator, with a seed from the operating system. */
 export function createNodeRandom(): Random {

@@ -4,9 +4,9 @@ import dns from 'node:dns';
 import { createReadStream } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import type { HostResolver } from '../transport/host-resolver.js';
-import type { Address } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
+import type { HostResolver } from '../transport/host-resolver.ts';
+import type { Address } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
 
 /**
  * Resolves host names and seeds, which are the addresses at which a node joins the cluster. It uses the operating

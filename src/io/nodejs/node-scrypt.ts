@@ -1,5 +1,5 @@
 import { scrypt, type ScryptOptions, scryptSync } from 'node:crypto';
-import type { Scrypt, ScryptCost } from '../../base/secrets.js';
+import type { Scrypt, ScryptCost } from '../../base/secrets.ts';
 
 /** scrypt on the thread pool of Node. */
 export const nodeScrypt: Scrypt = (password, salt, cost) =>

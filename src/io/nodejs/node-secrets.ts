@@ -1,5 +1,5 @@
 import { createHmac, randomFillSync, timingSafeEqual } from 'node:crypto';
-import type { Secrets } from '../../base/secrets.js';
+import type { Secrets } from '../../base/secrets.ts';
 
 /** Random bytes from the operating system, and HMAC-SHA-256 with the OpenSSL of Node. */
 export class NodeSecrets implements Secrets {

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { ClusterError } from '../../base/errors.js';
-import { type DataDirectory, type DataDirectoryDeps, openDataDirectory } from '../storage/data-directory.js';
-import { NodeFiles } from './node-files.js';
-import { NodeSecrets } from './node-secrets.js';
-import { makePrivate } from './private-directory.js';
+import { ClusterError } from '../../base/errors.ts';
+import { type DataDirectory, type DataDirectoryDeps, openDataDirectory } from '../storage/data-directory.ts';
+import { NodeFiles } from './node-files.ts';
+import { NodeSecrets } from './node-secrets.ts';
+import { makePrivate } from './private-directory.ts';
 
 /**
  * Opens a data directory on the local disk. Rejects with `invalid-options` if it has only the directories of several

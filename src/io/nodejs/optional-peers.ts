@@ -18,7 +18,7 @@ import type Services from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/servi
 import type * as RsocketCore from 'rsocket-core';
 import type * as Flowable from 'rsocket-flowable';
 import type * as Serial from 'serialport';
-import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.ts';
 
 /** The result of `loadPeer` for each name. */
 export interface Peers {

@@ -1,10 +1,10 @@
-import { ClusterError } from '../../base/errors.js';
-import { exceedsStructureBytes, exceedsStructureBytesInSlices } from '../../base/json-size.js';
-import { parseJson } from '../../base/parse-json.js';
-import { parseExactJsonInSlices } from '../../base/sliced-json.js';
-import type { Sliced } from '../../base/time/slices.js';
-import { shareOfHeap } from '../../base/heap-table.js';
-import { readHeapLimit } from './read-heap.js';
+import { ClusterError } from '../../base/errors.ts';
+import { exceedsStructureBytes, exceedsStructureBytesInSlices } from '../../base/json-size.ts';
+import { parseJson } from '../../base/parse-json.ts';
+import { parseExactJsonInSlices } from '../../base/sliced-json.ts';
+import type { Sliced } from '../../base/time/slices.ts';
+import { shareOfHeap } from '../../base/heap-table.ts';
+import { readHeapLimit } from './read-heap.ts';
 
 /**
  * Parses the JSON of a payload whose memory use has not been estimated yet. JSON with many small objects takes far more

@@ -4,12 +4,12 @@
  * directly to the file descriptors where that is possible. See docs/decisions/0177-output-never-stops-a-node.md.
  */
 import { Writable } from 'node:stream';
-import { readField } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { textToBytes } from '../../base/text.js';
-import { listenExit } from './listen-exit.js';
-import { LossyOutput, outputBytesMax, outputRetryMs } from './lossy-output.js';
-import { NodeClock } from './node-clock.js';
+import { readField } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { textToBytes } from '../../base/text.ts';
+import { listenExit } from './listen-exit.ts';
+import { LossyOutput, outputBytesMax, outputRetryMs } from './lossy-output.ts';
+import { NodeClock } from './node-clock.ts';
 
 type StandardStream = typeof process.stdout | typeof process.stderr;
 

@@ -1,6 +1,6 @@
 import { chmod, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Logger } from '../../base/logger.js';
+import type { Logger } from '../../base/logger.ts';
 
 /** Mode of data directories. Only the owner has access, because they hold the secrets of accounts and devices. */
 export const directoryMode = 0o700;

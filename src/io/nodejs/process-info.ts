@@ -1,5 +1,5 @@
 import { hostname, networkInterfaces, userInfo } from 'node:os';
-import type { ProcessFacts } from '../../base/process-info.js';
+import type { ProcessFacts } from '../../base/process-info.ts';
 
 /**
  * Reads information about this process and its machine. The MAC address is that of the external interface with the

@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { type Address, findAddress } from '../../base/address.js';
-import type { Logger } from '../../base/logger.js';
+import { type Address, findAddress } from '../../base/address.ts';
+import type { Logger } from '../../base/logger.ts';
 
 /** The system services that `findPublicHost` uses. */
 export interface HostSources {

@@ -4,8 +4,8 @@
 import { totalmem } from 'node:os';
 import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
-import { readField } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
+import { readField } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
 
 /**
  * One measurement of the heap. `liveBytes` is the estimated size of the live objects. `isOld` means that the major GC

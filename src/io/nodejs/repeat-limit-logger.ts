@@ -1,10 +1,10 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { timeToText } from '../../base/date-text.js';
-import { errorToLogText, isError } from '../../base/errors.js';
-import { cutForLog, escapeControls } from '../../base/log-text.js';
-import { includesLevel, type LogFields, type Logger, type LogLevel } from '../../base/logger.js';
-import { toJson as toPlainJson } from '../../base/plain-json.js';
-import { toLoggable } from './json-logger.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { timeToText } from '../../base/date-text.ts';
+import { errorToLogText, isError } from '../../base/errors.ts';
+import { cutForLog, escapeControls } from '../../base/log-text.ts';
+import { includesLevel, type LogFields, type Logger, type LogLevel } from '../../base/logger.ts';
+import { toJson as toPlainJson } from '../../base/plain-json.ts';
+import { toLoggable } from './json-logger.ts';
 
 /** A log entry. */
 export interface LogEntry {

@@ -1,6 +1,6 @@
 import { performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { readHeapLimit, readNodeFlags } from './read-heap.js';
+import { readHeapLimit, readNodeFlags } from './read-heap.ts';
 
 /**
  * Newest Node.js version that is tuned. The effect of setting V8 flags at run time is not guaranteed, so later versions

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isNodeName } from '../../base/ids.js';
-import { type DirectoryManifest, manifestFileNames, parseManifest } from '../storage/machine/directory-manifest.js';
+import { isNodeName } from '../../base/ids.ts';
+import { type DirectoryManifest, manifestFileNames, parseManifest } from '../storage/machine/directory-manifest.ts';
 
 /**
  * Returns the name of the node that last used a data directory. It reads synchronously, because a node needs its name

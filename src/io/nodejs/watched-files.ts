@@ -1,9 +1,9 @@
 import { readFile, stat } from 'node:fs/promises';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import { settleMs } from '../../base/limits.js';
-import type { Logger } from '../../base/logger.js';
-import { decodeTextFile } from '../../config/text-file.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { settleMs } from '../../base/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import { decodeTextFile } from '../../config/text-file.ts';
 
 /**
  * Reloads files when they change. It polls their inode, size and change time, because file system events miss the

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import { findSystemCode } from '../transport/transport-errors.js';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import { findSystemCode } from '../transport/transport-errors.ts';
 
 /**
  * Matches the characters to escape: the first letter of a reserved device name, such as `aux` or `nul.x`, and a

@@ -1,6 +1,6 @@
-import { converted, secret } from '../../config/kinds.js';
-import { dummyVariableValue } from '../../config/read-leaf.js';
-import { findDatabaseKind } from './database-kind.js';
+import { converted, secret } from '../../config/kinds.ts';
+import { dummyVariableValue } from '../../config/read-leaf.ts';
+import { findDatabaseKind } from './database-kind.ts';
 
 /**
  * Field for a database URL. It is a secret, because it may contain a password. The value is validated, but remains a

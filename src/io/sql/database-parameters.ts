@@ -1,5 +1,5 @@
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { ClientTls } from '../tls/tls-options.js';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { ClientTls } from '../tls/tls-options.ts';
 
 /**
  * The query parameters of a database URL, normalized from the spellings of PostgreSQL, MySQL, MariaDB and their JDBC

@@ -1,8 +1,8 @@
 import { Socket } from 'node:net';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { within } from '../../base/time/waiting.js';
-import type { ConnectionHandle } from './database-sockets.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { within } from '../../base/time/waiting.ts';
+import type { ConnectionHandle } from './database-sockets.ts';
 
 /** An open connection of a pool. */
 export interface PooledConnection {

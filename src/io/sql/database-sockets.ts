@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
-import type { ConnectTls } from '../tls/tls-options.js';
-import type { DatabaseAddress } from './database-url.js';
+import type { ConnectTls } from '../tls/tls-options.ts';
+import type { DatabaseAddress } from './database-url.ts';
 
 /** A database address whose certificate files have been loaded. */
 export interface DatabaseLogin extends Omit<DatabaseAddress, 'tls' | 'unused'> {

@@ -1,9 +1,9 @@
 /** Parses database URLs. Errors never include the URL, because it may contain a password. */
 import { parseIntoClientConfig } from 'pg-connection-string';
-import { ClusterError } from '../../base/errors.js';
-import type { ClientTls } from '../tls/tls-options.js';
-import { findDatabaseKind, withoutJdbc } from './database-kind.js';
-import { type DatabaseParameters, isDatabaseParameter, readDatabaseParameters } from './database-parameters.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { ClientTls } from '../tls/tls-options.ts';
+import { findDatabaseKind, withoutJdbc } from './database-kind.ts';
+import { type DatabaseParameters, isDatabaseParameter, readDatabaseParameters } from './database-parameters.ts';
 
 /** A database URL, and the options that override its parts. */
 export interface DatabaseUrlOptions {

@@ -2,15 +2,15 @@ import { randomUUID } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import type { Connection as CallbackConnection } from 'mysql2';
 import type { Connection, ConnectionOptions, FieldPacket, RowDataPacket } from 'mysql2/promise';
-import { readField } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
+import { readField } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
 import {
   closedError,
   type DatabaseSockets,
   type DatabaseLogin,
   databasePorts,
   uncheckedTls,
-} from './database-sockets.js';
+} from './database-sockets.ts';
 
 /** One connection to MySQL or MariaDB. */
 export interface MysqlClient {

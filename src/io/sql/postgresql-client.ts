@@ -3,11 +3,11 @@ import type { Socket } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import type { Client, ClientConfig, QueryConfig, QueryResult, QueryResultRow } from 'pg';
 import { parseIntoClientConfig } from 'pg-connection-string';
-import { must } from '../../base/assert.js';
-import { errorText, readField } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import { type DatabaseSockets, type DatabaseLogin, uncheckedTls } from './database-sockets.js';
+import { must } from '../../base/assert.ts';
+import { errorText, readField } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import { type DatabaseSockets, type DatabaseLogin, uncheckedTls } from './database-sockets.ts';
 
 /** A statement, with `$1` for its first value. */
 export type PostgresqlStatement = QueryConfig<unknown[]> & { readonly rowMode?: 'array' };

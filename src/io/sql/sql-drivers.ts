@@ -4,12 +4,12 @@
  */
 import type { ConnectionOptions } from 'mysql2/promise';
 import type { ClientConfig } from 'pg';
-import { loadPeer } from '../nodejs/optional-peers.js';
-import { type ConnectionHandle, DatabaseSockets, type DatabaseLogin, databasePorts } from './database-sockets.js';
-import type { DatabaseKind } from './database-kind.js';
-import type { PooledConnection } from './database-pool.js';
-import { connectMysql, type MysqlClient, waitForLogin } from './mysql-client.js';
-import { connectPostgresql, type PostgresqlClient } from './postgresql-client.js';
+import { loadPeer } from '../nodejs/optional-peers.ts';
+import { type ConnectionHandle, DatabaseSockets, type DatabaseLogin, databasePorts } from './database-sockets.ts';
+import type { DatabaseKind } from './database-kind.ts';
+import type { PooledConnection } from './database-pool.ts';
+import { connectMysql, type MysqlClient, waitForLogin } from './mysql-client.ts';
+import { connectPostgresql, type PostgresqlClient } from './postgresql-client.ts';
 
 export { type DatabaseLogin, databasePorts };
 

@@ -1,5 +1,5 @@
-import type { Logs } from './log.js';
-import type { StateStore } from './state-store.js';
+import type { Logs } from './log.ts';
+import type { StateStore } from './state-store.ts';
 
 /** The storage of a node that survives restarts. */
 export interface NodeStorage {

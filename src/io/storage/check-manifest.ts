@@ -3,18 +3,18 @@
  * format of the directory, the release that created it, and the node that last used it. A second file holds a backup of
  * the manifest.
  */
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { packageVersion } from '../../base/version.js';
-import type { Files } from './files.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { packageVersion } from '../../base/version.ts';
+import type { Files } from './files.ts';
 import {
   type DirectoryManifest,
   manifestFileNames,
   encodeManifest,
   parseManifest,
-} from './machine/directory-manifest.js';
-import { readWindow } from './read-window.js';
+} from './machine/directory-manifest.ts';
+import { readWindow } from './read-window.ts';
 
 /** Version of the data directory's layout. The logs in it have their own format versions. */
 export const directoryFormat = 1;

@@ -1,4 +1,4 @@
-import type { SequenceRange } from './machine/recovery.js';
+import type { SequenceRange } from './machine/recovery.ts';
 
 /** Maximum number of remembered ranges. Beyond it the oldest is forgotten, and is counted again if it is read again. */
 const rangesMax = 1000;

@@ -3,25 +3,25 @@
  * and the *state store*, a key-value store that is itself kept in the log `$state`. The *manifest* is a small file with
  * the format of the directory and the name of its node.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import { manifestFileNames } from './machine/directory-manifest.js';
-import type { Checksum } from './machine/layout.js';
-import { bytesToHex } from './machine/log-id.js';
-import { TargetPool } from './machine/target-pool.js';
-import type { DiskSpace, Files } from './files.js';
-import type { Metrics } from '../metrics/api.js';
-import type { Secrets } from '../../base/secrets.js';
-import { checkManifest } from './check-manifest.js';
-import { type DiskHeadroom, type DiskSpeed, DiskWatch } from './disk-watch.js';
-import { LogScrubber } from './log-scrubber.js';
-import { LogStore } from './log-store.js';
-import { LengthMark, readLengthMark } from './state/length-mark.js';
-import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
-import { type DirectoryPause, SnapshotFiles } from './snapshot-files.js';
-import { StorageMetrics } from './storage-metrics.js';
-import { SyncGate } from './sync-gate.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import { manifestFileNames } from './machine/directory-manifest.ts';
+import type { Checksum } from './machine/layout.ts';
+import { bytesToHex } from './machine/log-id.ts';
+import { TargetPool } from './machine/target-pool.ts';
+import type { DiskSpace, Files } from './files.ts';
+import type { Metrics } from '../metrics/api.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { checkManifest } from './check-manifest.ts';
+import { type DiskHeadroom, type DiskSpeed, DiskWatch } from './disk-watch.ts';
+import { LogScrubber } from './log-scrubber.ts';
+import { LogStore } from './log-store.ts';
+import { LengthMark, readLengthMark } from './state/length-mark.ts';
+import { LogStateStore, stateFileBytes } from './state/log-state-store.ts';
+import { type DirectoryPause, SnapshotFiles } from './snapshot-files.ts';
+import { StorageMetrics } from './storage-metrics.ts';
+import { SyncGate } from './sync-gate.ts';
 
 export interface DataDirectoryDeps {
   readonly files: Files;

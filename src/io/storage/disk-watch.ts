@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { DiskSpace, Files } from './files.js';
-import type { StorageMetrics } from './storage-metrics.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { DiskSpace, Files } from './files.ts';
+import type { StorageMetrics } from './storage-metrics.ts';
 
 /**
  * How full the disk is, and the consequences.

@@ -3,7 +3,7 @@
  * records immediately. During a grace period it only hides them: they stay on disk, but `first` and `read` skip them. A
  * `Log` that a program implements never hides any.
  */
-import type { Log, LogReader } from './log.js';
+import type { Log, LogReader } from './log.ts';
 
 /** Sequence of the oldest record that a log retains. The records from there to `first` are hidden. */
 export function firstRetainedOf(log: Log): number {

@@ -1,10 +1,10 @@
-import type { RecordFilter } from './machine/remove-records.js';
-import { SegmentRewriter } from './machine/segment-rewriter.js';
-import type { OpenFile } from './files.js';
-import type { CleanedRecords } from './log.js';
-import { SegmentLogReader } from './log-reader.js';
-import type { Segment } from './segment-files.js';
-import type { LogContext } from './storage-context.js';
+import type { RecordFilter } from './machine/remove-records.ts';
+import { SegmentRewriter } from './machine/segment-rewriter.ts';
+import type { OpenFile } from './files.ts';
+import type { CleanedRecords } from './log.ts';
+import { SegmentLogReader } from './log-reader.ts';
+import type { Segment } from './segment-files.ts';
+import type { LogContext } from './storage-context.ts';
 
 /** Bytes that are read and filtered in one step: a few milliseconds of work. */
 const stepBytes = 0x4_0000;

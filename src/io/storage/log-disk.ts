@@ -1,9 +1,9 @@
-import { ClusterError } from '../../base/errors.js';
-import type { OpenFile } from './files.js';
-import type { DiskErrorCode, WriterEffects } from './machine/log-writer.js';
-import type { WriterSegment } from './machine/writer-segment.js';
-import { isAbsent } from './segment-files.js';
-import type { LogContext } from './storage-context.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { OpenFile } from './files.ts';
+import type { DiskErrorCode, WriterEffects } from './machine/log-writer.ts';
+import type { WriterSegment } from './machine/writer-segment.ts';
+import { isAbsent } from './segment-files.ts';
+import type { LogContext } from './storage-context.ts';
 
 /** Callbacks through which `LogDisk` reports to its log. */
 export interface LogDiskEvents {

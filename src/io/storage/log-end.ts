@@ -3,9 +3,9 @@
  * files (segments) of records, which are numbered by their sequence. Truncation starts a new *generation*, which
  * distinguishes the new records from the discarded ones with the same sequences.
  */
-import { closingBytes, encodeClosing } from './machine/closing-mark.js';
-import { WriterSegment } from './machine/writer-segment.js';
-import type { LogContext } from './storage-context.js';
+import { closingBytes, encodeClosing } from './machine/closing-mark.ts';
+import { WriterSegment } from './machine/writer-segment.ts';
+import type { LogContext } from './storage-context.ts';
 
 /**
  * The state of a log with no write in progress. `first` is its oldest sequence, and `next` the one that the next record

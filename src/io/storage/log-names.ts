@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import { bytesToText, isWellFormed, textToBytes } from '../../base/text.js';
+import { ClusterError } from '../../base/errors.ts';
+import { bytesToText, isWellFormed, textToBytes } from '../../base/text.ts';
 
 /**
  * Encodes a log name as a directory name. Users name streams, so any string must work on any file system, including a

@@ -6,8 +6,8 @@ import {
   checkOptionNames,
   checkWord,
   withoutUndefined,
-} from '../../base/option-checks.js';
-import type { Durability, LogOptions, LogRetention } from './log.js';
+} from '../../base/option-checks.ts';
+import type { Durability, LogOptions, LogRetention } from './log.ts';
 
 /** `LogOptions` with defaults applied and derived values added. */
 export interface ResolvedLogOptions {

@@ -3,14 +3,14 @@
  * which holds checksummed *batches* of records. A *window* is a range of a file that was read into memory, and a *walk*
  * (`SegmentWalk`) parses the batches in successive windows and skips corrupt bytes.
  */
-import { assert, must } from '../../base/assert.js';
-import { batchHeaderBytes, type Checksum, segmentStart } from './machine/layout.js';
-import { readBatch } from './machine/read-batch.js';
-import { SegmentWalk } from './machine/segment-walk.js';
-import type { OpenFile } from './files.js';
-import type { GapBatch, LogBatch, LogReader } from './log.js';
-import { readWindow } from './read-window.js';
-import { seekIndexOf, type Segment, type SegmentFiles } from './segment-files.js';
+import { assert, must } from '../../base/assert.ts';
+import { batchHeaderBytes, type Checksum, segmentStart } from './machine/layout.ts';
+import { readBatch } from './machine/read-batch.ts';
+import { SegmentWalk } from './machine/segment-walk.ts';
+import type { OpenFile } from './files.ts';
+import type { GapBatch, LogBatch, LogReader } from './log.ts';
+import { readWindow } from './read-window.ts';
+import { seekIndexOf, type Segment, type SegmentFiles } from './segment-files.ts';
 
 /** The view of a log that its readers use. The readable sequences run from `first` to just before `end`. */
 export interface ReadableLog {

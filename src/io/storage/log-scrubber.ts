@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import type { GapBatch, Log } from './log.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { GapBatch, Log } from './log.ts';
 
 export interface LogScrubberDeps {
   readonly clock: Clock;

@@ -1,12 +1,12 @@
-import { after, type CancelTimer } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { LogLoss, LogOptions, Logs } from './log.js';
-import { logDirectoryName, logNameOf } from './log-names.js';
-import { resolveLogOptions, type ResolvedLogOptions } from './log-options.js';
-import { type OpenedLog, openLog } from './open-log.js';
-import { rewriteEnd } from './rewrite-end.js';
-import { SegmentLog } from './segment-log.js';
-import type { StorageContext } from './storage-context.js';
+import { after, type CancelTimer } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { LogLoss, LogOptions, Logs } from './log.ts';
+import { logDirectoryName, logNameOf } from './log-names.ts';
+import { resolveLogOptions, type ResolvedLogOptions } from './log-options.ts';
+import { type OpenedLog, openLog } from './open-log.ts';
+import { rewriteEnd } from './rewrite-end.ts';
+import { SegmentLog } from './segment-log.ts';
+import type { StorageContext } from './storage-context.ts';
 
 /**
  * Opens, recovers and tracks all logs of a data directory. One timer runs the periodic maintenance of all of them.

@@ -1,5 +1,5 @@
-import type { LogWriter } from './machine/log-writer.js';
-import type { Durability } from './log.js';
+import type { LogWriter } from './machine/log-writer.ts';
+import type { Durability } from './log.ts';
 
 /**
  * The pending `stored()` calls of one log, grouped by the durability that they wait for: `written` survives a crash of

@@ -1,7 +1,7 @@
-import { Listeners } from '../../base/listeners.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import type { Segment } from './segment-files.js';
-import type { LogContext } from './storage-context.js';
+import { Listeners } from '../../base/listeners.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import type { Segment } from './segment-files.ts';
+import type { LogContext } from './storage-context.ts';
 
 /** The operations of the log that `MissingFiles` needs. */
 export interface MissingFilesLog {

@@ -1,14 +1,14 @@
-import { ClusterError } from '../../base/errors.js';
-import { type Closing, closingBytes, readClosing } from './machine/closing-mark.js';
-import { logFormatVersion, segmentStart } from './machine/layout.js';
-import { confirmsOlder, findLogEnd, type SegmentScanResult, SegmentScan } from './machine/recovery.js';
-import { SegmentWalk } from './machine/segment-walk.js';
-import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.js';
-import { WriterSegment } from './machine/writer-segment.js';
-import { StartMarker, isStartMarker } from './start-marker.js';
-import type { LogLoss, LogOptions } from './log.js';
-import { readWindow } from './read-window.js';
-import { draftSuffix, type LogDirectory, type Segment, SegmentFiles } from './segment-files.js';
+import { ClusterError } from '../../base/errors.ts';
+import { type Closing, closingBytes, readClosing } from './machine/closing-mark.ts';
+import { logFormatVersion, segmentStart } from './machine/layout.ts';
+import { confirmsOlder, findLogEnd, type SegmentScanResult, SegmentScan } from './machine/recovery.ts';
+import { SegmentWalk } from './machine/segment-walk.ts';
+import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.ts';
+import { WriterSegment } from './machine/writer-segment.ts';
+import { StartMarker, isStartMarker } from './start-marker.ts';
+import type { LogLoss, LogOptions } from './log.ts';
+import { readWindow } from './read-window.ts';
+import { draftSuffix, type LogDirectory, type Segment, SegmentFiles } from './segment-files.ts';
 
 /**
  * The state of a log as recovered from its segment files. `first` is the sequence of the oldest record, and `next` is

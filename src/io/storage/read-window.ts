@@ -1,4 +1,4 @@
-import type { OpenFile } from './files.js';
+import type { OpenFile } from './files.ts';
 
 /**
  * Reads a range of a file. The result is shorter only at the end of the file. Unreadable blocks are returned as zeros,

@@ -1,10 +1,10 @@
-import { cautiousMs } from '../../base/time/cautious-time.js';
-import { timestampSkewMsMax } from '../../base/time/clock-check.js';
-import type { LogWriter } from './machine/log-writer.js';
-import { type RetentionSegment, retainedFrom } from './machine/retention.js';
-import type { LogGrace, LogHold, LogRetention } from './log.js';
-import type { Segment, SegmentFiles } from './segment-files.js';
-import type { LogContext } from './storage-context.js';
+import { cautiousMs } from '../../base/time/cautious-time.ts';
+import { timestampSkewMsMax } from '../../base/time/clock-check.ts';
+import type { LogWriter } from './machine/log-writer.ts';
+import { type RetentionSegment, retainedFrom } from './machine/retention.ts';
+import type { LogGrace, LogHold, LogRetention } from './log.ts';
+import type { Segment, SegmentFiles } from './segment-files.ts';
+import type { LogContext } from './storage-context.ts';
 
 /** Minimum age at which a segment is rolled (writing continues in a new file), however small `ageMs` is. */
 const rollAgeMsMin = 5000;

@@ -1,10 +1,10 @@
-import { encodeClosing } from './machine/closing-mark.js';
-import type { Checksum } from './machine/layout.js';
-import { PendingBatch } from './machine/pending-batch.js';
-import { WriterSegment } from './machine/writer-segment.js';
-import type { LogBatch, RecordBatch } from './log.js';
-import { SegmentLogReader } from './log-reader.js';
-import type { OpenedLog } from './open-log.js';
+import { encodeClosing } from './machine/closing-mark.ts';
+import type { Checksum } from './machine/layout.ts';
+import { PendingBatch } from './machine/pending-batch.ts';
+import { WriterSegment } from './machine/writer-segment.ts';
+import type { LogBatch, RecordBatch } from './log.ts';
+import { SegmentLogReader } from './log-reader.ts';
+import type { OpenedLog } from './open-log.ts';
 
 export interface RewriteOptions {
   readonly id: string;

@@ -1,13 +1,13 @@
-import { must } from '../../base/assert.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { type Checksum, readSegmentHeader, type SegmentHeaderRead, segmentStart } from './machine/layout.js';
-import { RecentBytes } from './machine/recent-bytes.js';
-import { SeekIndex } from './machine/seek-index.js';
-import { type SegmentFile, segmentName } from './machine/segments.js';
-import type { Files, OpenFile } from './files.js';
-import type { StartMarker } from './start-marker.js';
-import { readWindow } from './read-window.js';
+import { must } from '../../base/assert.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { type Checksum, readSegmentHeader, type SegmentHeaderRead, segmentStart } from './machine/layout.ts';
+import { RecentBytes } from './machine/recent-bytes.ts';
+import { SeekIndex } from './machine/seek-index.ts';
+import { type SegmentFile, segmentName } from './machine/segments.ts';
+import type { Files, OpenFile } from './files.ts';
+import type { StartMarker } from './start-marker.ts';
+import { readWindow } from './read-window.ts';
 
 /**
  * A segment of an open log: one file with consecutive records. Its name consists of the sequence of its first record

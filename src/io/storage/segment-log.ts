@@ -1,10 +1,10 @@
-import { assert } from '../../base/assert.js';
-import { after, type CancelTimer } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { bodyBytesMax, type Checksum, originBytes } from './machine/layout.js';
-import { type DiskErrorCode, LogWriter } from './machine/log-writer.js';
-import { hasRecords } from './machine/record-cursor.js';
-import type { RecordFilter } from './machine/remove-records.js';
+import { assert } from '../../base/assert.ts';
+import { after, type CancelTimer } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { bodyBytesMax, type Checksum, originBytes } from './machine/layout.ts';
+import { type DiskErrorCode, LogWriter } from './machine/log-writer.ts';
+import { hasRecords } from './machine/record-cursor.ts';
+import type { RecordFilter } from './machine/remove-records.ts';
 import type {
   GapBatch,
   CleanedRecords,
@@ -17,19 +17,19 @@ import type {
   LogRecord,
   NewBatch,
   WriteTiming,
-} from './log.js';
-import { CorruptRecords } from './corrupt-records.js';
-import { LogCleaner } from './log-cleaner.js';
-import { LogDisk } from './log-disk.js';
-import { truncateLog, writeClosingMark, type IdleLog } from './log-end.js';
-import { RetentionManager } from './retention-manager.js';
-import { type ReadableLog, SegmentLogReader } from './log-reader.js';
-import { LogWaiters } from './log-waiters.js';
-import { MissingFiles } from './missing-files.js';
-import type { OpenedLog } from './open-log.js';
-import type { SegmentFiles } from './segment-files.js';
-import type { LogContext } from './storage-context.js';
-import { WriteTick } from './write-tick.js';
+} from './log.ts';
+import { CorruptRecords } from './corrupt-records.ts';
+import { LogCleaner } from './log-cleaner.ts';
+import { LogDisk } from './log-disk.ts';
+import { truncateLog, writeClosingMark, type IdleLog } from './log-end.ts';
+import { RetentionManager } from './retention-manager.ts';
+import { type ReadableLog, SegmentLogReader } from './log-reader.ts';
+import { LogWaiters } from './log-waiters.ts';
+import { MissingFiles } from './missing-files.ts';
+import type { OpenedLog } from './open-log.ts';
+import type { SegmentFiles } from './segment-files.ts';
+import type { LogContext } from './storage-context.ts';
+import { WriteTick } from './write-tick.ts';
 
 /**
  * Implements `Log` on segment files, each of which has a range of consecutive records. `LogStore` creates it after

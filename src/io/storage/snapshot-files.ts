@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import type { DiskSpace, FileEntry, Files, OpenFile } from './files.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { DiskSpace, FileEntry, Files, OpenFile } from './files.ts';
 
 /**
  * A file in a snapshot. It stays readable when it is removed or replaced, and later writes only append after `bytes`.

@@ -1,5 +1,5 @@
-import type { Logger } from '../../base/logger.js';
-import type { FileEntry, Files } from './files.js';
+import type { Logger } from '../../base/logger.ts';
+import type { FileEntry, Files } from './files.ts';
 
 /** The directory of the log, and the means to access it. */
 export interface StartMarkerDeps {

@@ -1,13 +1,13 @@
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { Checksum } from './machine/layout.js';
-import type { TargetPool } from './machine/target-pool.js';
-import type { Files } from './files.js';
-import type { ResolvedLogOptions } from './log-options.js';
-import type { DiskWatch } from './disk-watch.js';
-import type { SegmentFiles } from './segment-files.js';
-import type { StorageMetrics } from './storage-metrics.js';
-import type { SyncGate } from './sync-gate.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Checksum } from './machine/layout.ts';
+import type { TargetPool } from './machine/target-pool.ts';
+import type { Files } from './files.ts';
+import type { ResolvedLogOptions } from './log-options.ts';
+import type { DiskWatch } from './disk-watch.ts';
+import type { SegmentFiles } from './segment-files.ts';
+import type { StorageMetrics } from './storage-metrics.ts';
+import type { SyncGate } from './sync-gate.ts';
 
 /** Dependencies that all logs of one data directory share. */
 export interface StorageContext {

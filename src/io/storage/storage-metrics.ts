@@ -1,6 +1,6 @@
-import type { Counter, Gauge, Metrics } from '../metrics/api.js';
-import { declareCounter, declareGauge, declareHistogram } from '../metrics/declared-metric.js';
-import type { Latency } from '../metrics/latency.js';
+import type { Counter, Gauge, Metrics } from '../metrics/api.ts';
+import { declareCounter, declareGauge, declareHistogram } from '../metrics/declared-metric.ts';
+import type { Latency } from '../metrics/latency.ts';
 
 /** The metrics of the data directory. */
 const storageMetrics = {

@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { WriteCoalescer, writeTickMs } from './machine/write-coalescer.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { WriteCoalescer, writeTickMs } from './machine/write-coalescer.ts';
 
 /**
  * Defers the writes of a log's records that no caller waits for to the next tick of a periodic timer, so that many of

@@ -2,9 +2,9 @@
  * The only module that reads certificate and key files. All failures are `invalid-options` errors that name the files.
  */
 import { createSecureContext } from 'node:tls';
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import { readFiles, WatchedFiles } from '../nodejs/watched-files.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { readFiles, WatchedFiles } from '../nodejs/watched-files.ts';
 import {
   type Certificates,
   type ClientTls,
@@ -13,8 +13,8 @@ import {
   listTlsFiles,
   pemFields,
   toConnectTls,
-} from './tls-options.js';
-import { registerCertificates, readValidities } from './used-certificates.js';
+} from './tls-options.ts';
+import { registerCertificates, readValidities } from './used-certificates.ts';
 
 /** Reads the files once. */
 export function readCertificates(tls: Certificates): Promise<Certificates> {

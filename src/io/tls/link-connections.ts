@@ -1,8 +1,8 @@
-import type { Logger } from '../../base/logger.js';
-import type { Connections } from '../transport/connections.js';
-import { TlsConnections, type TlsConnectionsOptions } from '../transport/tls-connections.js';
-import { type Certificates, listTlsFiles } from './tls-options.js';
-import { registerCertificates, readValidities } from './used-certificates.js';
+import type { Logger } from '../../base/logger.ts';
+import type { Connections } from '../transport/connections.ts';
+import { TlsConnections, type TlsConnectionsOptions } from '../transport/tls-connections.ts';
+import { type Certificates, listTlsFiles } from './tls-options.ts';
+import { registerCertificates, readValidities } from './used-certificates.ts';
 
 /**
  * Creates the TLS connections between nodes. Certificate files are loaded by `listen` and watched until its server
@@ -24,8 +24,8 @@ export function createLinkConnections(
       return connections.tls;
     },
     listen: async (local, accept) => {
-      const { WatchedFiles } = await import('../nodejs/watched-files.js');
-      const { watchCertificates } = await import('./certificates.js');
+      const { WatchedFiles } = await import('../nodejs/watched-files.ts');
+      const { watchCertificates } = await import('./certificates.ts');
       const watched = new WatchedFiles(options);
       try {
         await watchCertificates(watched, tls, (certificates) => connections.renew(certificates));

@@ -1,5 +1,5 @@
 /** The option `tls`, which has this shape everywhere. */
-import { boolean, converted, fields, pem, secret, text } from '../../config/kinds.js';
+import { boolean, converted, fields, pem, secret, text } from '../../config/kinds.ts';
 
 /** TLS fields of both clients and servers. A file is read again when it changes, and new connections then use it. */
 export const certificateFields = fields({

@@ -1,5 +1,5 @@
-import type { Resolved } from '../../config/field.js';
-import type { certificateFields, clientTls, serverTlsFields } from './tls-fields.js';
+import type { Resolved } from '../../config/field.ts';
+import type { certificateFields, clientTls, serverTlsFields } from './tls-fields.ts';
 
 /** Certificates and keys, under the names that `node:tls` gives them. */
 export interface Certificates extends Resolved<typeof certificateFields> {}

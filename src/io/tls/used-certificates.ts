@@ -3,11 +3,11 @@
  * loaded.
  */
 import { X509Certificate } from 'node:crypto';
-import type { Clock } from '../../base/clock.js';
-import { textToTime } from '../../base/date-text.js';
-import { errorText, withoutCode } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { type Certificates, listTlsFiles } from './tls-options.js';
+import type { Clock } from '../../base/clock.ts';
+import { textToTime } from '../../base/date-text.ts';
+import { errorText, withoutCode } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { type Certificates, listTlsFiles } from './tls-options.ts';
 
 /** The validity period of a certificate, in milliseconds since 1970. */
 export interface Validity {

@@ -1,4 +1,4 @@
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
 
 export interface AwakeLoopOptions {
   readonly clock: Clock;

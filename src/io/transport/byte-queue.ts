@@ -1,4 +1,4 @@
-import { must } from '../../base/assert.js';
+import { must } from '../../base/assert.ts';
 
 /** A FIFO queue of bytes. It holds references to the pushed arrays, and one read can span several of them. */
 export class ByteQueue {

@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream';
-import type { Connection } from './connections.js';
+import type { Connection } from './connections.ts';
 
 /** Wraps a connection in a Node.js `Duplex`, so that TLS or HTTP can run over it. Closing either one closes the other. */
 export function connectionToDuplex(connection: Connection): Duplex {

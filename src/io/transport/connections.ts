@@ -1,4 +1,4 @@
-import type { Address } from '../../base/address.js';
+import type { Address } from '../../base/address.ts';
 
 /**
  * Opens ordered byte connections: TCP, TLS, Unix sockets (a host that begins with `/` is a path), or a network in

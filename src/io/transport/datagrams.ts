@@ -1,4 +1,4 @@
-import type { Address } from '../../base/address.js';
+import type { Address } from '../../base/address.ts';
 
 /** Opens datagram sockets: UDP, or a network in memory. */
 export interface Datagrams {

@@ -1,6 +1,6 @@
-import type { Address } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import type { DatagramHandler, DatagramSocket } from './datagrams.js';
+import type { Address } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { DatagramHandler, DatagramSocket } from './datagrams.ts';
 
 /**
  * Wraps a node's gossip socket, so that `scalebus doctor` can check that UDP works in both directions. The doctor first

@@ -1,5 +1,5 @@
-import { isLoopbackHost } from '../../base/address.js';
-import { findIp, type IpRange, isInRange, remoteToHost } from '../../base/ip-range.js';
+import { isLoopbackHost } from '../../base/address.ts';
+import { findIp, type IpRange, isInRange, remoteToHost } from '../../base/ip-range.ts';
 
 /**
  * Determines the client's host from the `X-Forwarded-For` header of a request from `peer`. Each proxy appends the

@@ -1,4 +1,4 @@
-import type { Address } from '../../base/address.js';
+import type { Address } from '../../base/address.ts';
 
 /**
  * Resolves seeds, the addresses at which a node tries to join the cluster. It is called for each attempt, because the

@@ -1,25 +1,25 @@
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Address } from '../../base/address.js';
-import { after, type Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { LimitedLog } from '../../base/limited-log.js';
-import type { Logger } from '../../base/logger.js';
-import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.js';
-import type { Metrics } from '../metrics/api.js';
-import { throttleEnd } from './throttled-ends.js';
-import { ReadTimeSlice } from './read-time-slice.js';
-import { SocketConnection } from './socket-connection.js';
-import { startListening } from './socket-listening.js';
-import { countAcceptFailures, remoteOf } from './tcp-connections.js';
-import { deviceReading, lingerDefaultMs } from './transport-defaults.js';
-import type { UnreadBytes } from './unread-bytes.js';
+import type { Address } from '../../base/address.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { LimitedLog } from '../../base/limited-log.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.ts';
+import type { Metrics } from '../metrics/api.ts';
+import { throttleEnd } from './throttled-ends.ts';
+import { ReadTimeSlice } from './read-time-slice.ts';
+import { SocketConnection } from './socket-connection.ts';
+import { startListening } from './socket-listening.ts';
+import { countAcceptFailures, remoteOf } from './tcp-connections.ts';
+import { deviceReading, lingerDefaultMs } from './transport-defaults.ts';
+import type { UnreadBytes } from './unread-bytes.ts';
 import {
   type MovableUnauthenticatedConnection,
   type UnauthenticatedDropReason,
   UnauthenticatedLimit,
   type UnauthenticatedLimitOptions,
-} from './unauthenticated-limit.js';
+} from './unauthenticated-limit.ts';
 
 /** An incoming connection, as it is passed from layer to layer. */
 export interface IncomingStream {

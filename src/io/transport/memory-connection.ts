@@ -1,8 +1,8 @@
-import { after, type CancelTimer, type Clock, toMonotonicMs } from '../../base/clock.js';
-import { retryDelayMs } from '../../base/time/backoff.js';
-import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.js';
-import { ByteQueue } from './byte-queue.js';
-import type { NetworkConditions } from './network-conditions.js';
+import { after, type CancelTimer, type Clock, toMonotonicMs } from '../../base/clock.ts';
+import { retryDelayMs } from '../../base/time/backoff.ts';
+import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.ts';
+import { ByteQueue } from './byte-queue.ts';
+import type { NetworkConditions } from './network-conditions.ts';
 
 /** State that all connections of one in-memory network share. */
 export interface Fabric {

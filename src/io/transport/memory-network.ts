@@ -1,12 +1,12 @@
-import { type Address, addressToText } from '../../base/address.js';
-import { after, type Clock } from '../../base/clock.js';
-import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';
-import type { Datagrams, DatagramSocket } from './datagrams.js';
-import { type Fabric, MemoryConnection } from './memory-connection.js';
-import { type DatagramTarget, MemorySocket } from './memory-socket.js';
-import type { NetworkConditions } from './network-conditions.js';
-import { lingerDefaultMs, receiveBufferBytes } from './transport-defaults.js';
-import { bindError, dialError, targetToText } from './transport-errors.js';
+import { type Address, addressToText } from '../../base/address.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.ts';
+import type { Datagrams, DatagramSocket } from './datagrams.ts';
+import { type Fabric, MemoryConnection } from './memory-connection.ts';
+import { type DatagramTarget, MemorySocket } from './memory-socket.ts';
+import type { NetworkConditions } from './network-conditions.ts';
+import { lingerDefaultMs, receiveBufferBytes } from './transport-defaults.ts';
+import { bindError, dialError, targetToText } from './transport-errors.ts';
 
 /** Options of an in-memory network. */
 export interface MemoryNetworkOptions {

@@ -1,9 +1,9 @@
-import { type Address, addressToText } from '../../base/address.js';
-import { assert } from '../../base/assert.js';
-import { after } from '../../base/clock.js';
-import { datagramBytesMax } from '../../base/limits.js';
-import type { DatagramHandler, DatagramSocket } from './datagrams.js';
-import type { Fabric } from './memory-connection.js';
+import { type Address, addressToText } from '../../base/address.ts';
+import { assert } from '../../base/assert.ts';
+import { after } from '../../base/clock.ts';
+import { datagramBytesMax } from '../../base/limits.ts';
+import type { DatagramHandler, DatagramSocket } from './datagrams.ts';
+import type { Fabric } from './memory-connection.ts';
 
 /** The destination address of datagrams. */
 export interface DatagramTarget {

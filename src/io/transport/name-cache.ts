@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock, setSharedTimer } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { HostResolver } from './host-resolver.js';
-import { findSystemCode } from './transport-errors.js';
+import { after, type CancelTimer, type Clock, setSharedTimer } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { HostResolver } from './host-resolver.ts';
+import { findSystemCode } from './transport-errors.ts';
 
 /**
  * Time for which a result is cached. It is short, because the system resolver reports no TTL, and a container can get a

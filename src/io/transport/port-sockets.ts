@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type ListenOptions, type Server } from 'node:net';
-import type { Address } from '../../base/address.js';
-import { readField } from '../../base/errors.js';
+import type { Address } from '../../base/address.ts';
+import { readField } from '../../base/errors.ts';
 
 /**
  * Number of listening sockets per port. With event loop turns of 30 ms, they accept a thousand connections per second.

@@ -1,5 +1,5 @@
-import { converted, list, text } from '../../config/kinds.js';
-import { findIpRange, type IpRange } from '../../base/ip-range.js';
+import { converted, list, text } from '../../config/kinds.ts';
+import { findIpRange, type IpRange } from '../../base/ip-range.ts';
 
 const proxy = converted(text(), (address) => {
   if (findIpRange(address) !== undefined) return address;

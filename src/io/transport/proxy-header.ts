@@ -1,6 +1,6 @@
 import { isIP, SocketAddress } from 'node:net';
-import { addressToText } from '../../base/address.js';
-import { textToBytes } from '../../base/text.js';
+import { addressToText } from '../../base/address.ts';
+import { textToBytes } from '../../base/text.ts';
 
 /** A parsed PROXY protocol header, which a load balancer sends before the client's bytes. */
 export interface ProxyHeader {

@@ -1,5 +1,5 @@
-import type { Layer } from './layered-listener.js';
-import { readProxyHeader } from './proxy-header.js';
+import type { Layer } from './layered-listener.ts';
+import { readProxyHeader } from './proxy-header.ts';
 
 /**
  * Creates a layer, one handshake of a `LayeredListener`, that reads the client's address from the PROXY protocol header

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
-import type { Clock } from '../../base/clock.js';
-import { type Sliced, SliceQueue } from '../../base/time/slices.js';
-import { TurnBudget } from '../../base/time/turn-budget.js';
+import type { Clock } from '../../base/clock.ts';
+import { type Sliced, SliceQueue } from '../../base/time/slices.ts';
+import { TurnBudget } from '../../base/time/turn-budget.ts';
 
 /**
  * The internal libuv handle of a socket. `reading` is true while the socket wants bytes; this file never changes it.

@@ -1,5 +1,5 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { readingMsMax } from './transport-defaults.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { readingMsMax } from './transport-defaults.ts';
 
 /**
  * Minimum length of the slice for prioritized connections, such as MQTT clients that have been admitted. The packets

@@ -1,11 +1,11 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
-import { createWebSocketUpgrade, type UpgradeExit } from './websocket-layer.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.ts';
+import { createWebSocketUpgrade, type UpgradeExit } from './websocket-layer.ts';
 
 /** The length prefix of an RSocket frame over TCP has three bytes. */
 const frameBytesMax = 0xff_ffff;

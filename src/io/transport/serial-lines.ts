@@ -1,7 +1,7 @@
 import type { SerialPort } from 'serialport';
-import { ClusterError, errorText } from '../../base/errors.js';
-import { loadPeer } from '../nodejs/optional-peers.js';
-import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { loadPeer } from '../nodejs/optional-peers.ts';
+import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.ts';
 
 /** Settings of a serial line. It always uses eight data bits. */
 export interface SerialSettings {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
-import { isLoopbackHost } from '../../base/address.js';
+import { isLoopbackHost } from '../../base/address.ts';
 
 /**
  * True if this process has a single processor and the other end of the socket is on the same machine, so that the two

@@ -1,14 +1,14 @@
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import type { ConnectionEnd, ConnectionHandlers, InnerConnection, PeerCertificate } from './connections.js';
-import type { AwakeLoop } from './awake-loop.js';
-import { ByteQueue } from './byte-queue.js';
-import type { ReadTimeSlice } from './read-time-slice.js';
-import { sharesProcessor } from './shares-processor.js';
-import { findSystemCode } from './transport-errors.js';
-import { SlowReader, type UnreadBytes } from './unread-bytes.js';
-import { writeDirectly } from './write-directly.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import type { ConnectionEnd, ConnectionHandlers, InnerConnection, PeerCertificate } from './connections.ts';
+import type { AwakeLoop } from './awake-loop.ts';
+import { ByteQueue } from './byte-queue.ts';
+import type { ReadTimeSlice } from './read-time-slice.ts';
+import { sharesProcessor } from './shares-processor.ts';
+import { findSystemCode } from './transport-errors.ts';
+import { SlowReader, type UnreadBytes } from './unread-bytes.ts';
+import { writeDirectly } from './write-directly.ts';
 
 export interface SocketConnectionDeps {
   readonly socket: Duplex;

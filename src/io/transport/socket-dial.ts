@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import type { Address } from '../../base/address.js';
-import { after, type Clock } from '../../base/clock.js';
-import type { DialFailure } from './connections.js';
-import { dialError, findSystemCode, listAttemptErrors } from './transport-errors.js';
+import type { Address } from '../../base/address.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import type { DialFailure } from './connections.ts';
+import { dialError, findSystemCode, listAttemptErrors } from './transport-errors.ts';
 
 /** One attempt to connect: `S` is the kind of socket, `T` the connection that the caller creates from it. */
 export interface SocketDial<S extends Socket, T> {

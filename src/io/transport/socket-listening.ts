@@ -1,13 +1,13 @@
 import type { Server } from 'node:net';
-import type { Address } from '../../base/address.js';
-import { readField } from '../../base/errors.js';
-import type { WarningLog } from '../../base/warning-log.js';
-import { textToBytes } from '../../base/text.js';
-import type { ConnectionServer } from './connections.js';
-import type { Counter } from '../metrics/api.js';
-import { keepFileReserve, type PortUsers } from './file-reserve.js';
-import { canReusePort, PortSockets } from './port-sockets.js';
-import { bindError, findSystemCode, targetToText } from './transport-errors.js';
+import type { Address } from '../../base/address.ts';
+import { readField } from '../../base/errors.ts';
+import type { WarningLog } from '../../base/warning-log.ts';
+import { textToBytes } from '../../base/text.ts';
+import type { ConnectionServer } from './connections.ts';
+import type { Counter } from '../metrics/api.ts';
+import { keepFileReserve, type PortUsers } from './file-reserve.ts';
+import { canReusePort, PortSockets } from './port-sockets.ts';
+import { bindError, findSystemCode, targetToText } from './transport-errors.ts';
 
 /** The counter and the log for the errors of a listening server. */
 export interface ListenFailures {

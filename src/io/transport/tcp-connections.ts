@@ -1,22 +1,22 @@
 import { connect, createServer, Socket, type BoundSocket } from 'node:net';
-import { type Address, addressToText } from '../../base/address.js';
-import type { Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { type Logger, silentLogger } from '../../base/logger.js';
-import { batchAccepts } from './accept-batches.js';
-import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';
-import type { Counter, Metrics } from '../metrics/api.js';
-import { noMetrics } from '../metrics/no-metrics.js';
-import type { AwakeLoop } from './awake-loop.js';
-import { throttleEnd } from './throttled-ends.js';
-import { ReadTimeSlice } from './read-time-slice.js';
-import { SocketConnection } from './socket-connection.js';
-import { awaitDial } from './socket-dial.js';
-import { isLongPath, type ListenFailures, startListening } from './socket-listening.js';
-import { lingerDefaultMs, pausedBytesMax, readingMsMax, receiveBufferBytes } from './transport-defaults.js';
-import { dialError } from './transport-errors.js';
-import type { UnreadBytes } from './unread-bytes.js';
-import { transportMetrics } from './transport-metrics.js';
+import { type Address, addressToText } from '../../base/address.ts';
+import type { Clock } from '../../base/clock.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { type Logger, silentLogger } from '../../base/logger.ts';
+import { batchAccepts } from './accept-batches.ts';
+import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.ts';
+import type { Counter, Metrics } from '../metrics/api.ts';
+import { noMetrics } from '../metrics/no-metrics.ts';
+import type { AwakeLoop } from './awake-loop.ts';
+import { throttleEnd } from './throttled-ends.ts';
+import { ReadTimeSlice } from './read-time-slice.ts';
+import { SocketConnection } from './socket-connection.ts';
+import { awaitDial } from './socket-dial.ts';
+import { isLongPath, type ListenFailures, startListening } from './socket-listening.ts';
+import { lingerDefaultMs, pausedBytesMax, readingMsMax, receiveBufferBytes } from './transport-defaults.ts';
+import { dialError } from './transport-errors.ts';
+import type { UnreadBytes } from './unread-bytes.ts';
+import { transportMetrics } from './transport-metrics.ts';
 
 /** Options of TCP connections and Unix sockets. */
 export interface TcpConnectionsOptions {

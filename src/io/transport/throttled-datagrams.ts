@@ -1,5 +1,5 @@
-import type { DatagramHandler } from './datagrams.js';
-import type { ReadTimeSlice } from './read-time-slice.js';
+import type { DatagramHandler } from './datagrams.ts';
+import type { ReadTimeSlice } from './read-time-slice.ts';
 
 /** Maximum size of the datagram queue of one port. Each datagram counts as its length plus `overheadBytes`. */
 const queuedBytesMax = 4 * 1024 * 1024;

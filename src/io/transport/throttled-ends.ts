@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import type { Clock } from '../../base/clock.js';
-import { readField } from '../../base/errors.js';
-import { perClock } from '../../base/time/per-clock.js';
-import { TurnBudget } from '../../base/time/turn-budget.js';
+import type { Clock } from '../../base/clock.ts';
+import { readField } from '../../base/errors.ts';
+import { perClock } from '../../base/time/per-clock.ts';
+import { TurnBudget } from '../../base/time/turn-budget.ts';
 
 /**
  * Maximum number of remote closes handled per event loop turn. Closing a socket takes 50 to 200 µs, including its

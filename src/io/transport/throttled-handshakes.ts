@@ -1,10 +1,10 @@
 import type { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { readField } from '../../base/errors.js';
-import { remoteToSource } from '../../base/ip-range.js';
-import { throttleEnd } from './throttled-ends.js';
-import { remoteOf } from './tcp-connections.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { readField } from '../../base/errors.ts';
+import { remoteToSource } from '../../base/ip-range.ts';
+import { throttleEnd } from './throttled-ends.ts';
+import { remoteOf } from './tcp-connections.ts';
 
 /**
  * Maximum number of handshaking sockets that are read concurrently. One handshake step takes up to a few milliseconds.

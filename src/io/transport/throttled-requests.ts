@@ -1,11 +1,11 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { Server as TlsServer } from 'node:tls';
-import { assert } from '../../base/assert.js';
-import type { Clock } from '../../base/clock.js';
-import { readField } from '../../base/errors.js';
-import { TurnBudget } from '../../base/time/turn-budget.js';
-import { ReadThrottle } from './read-throttle.js';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { readField } from '../../base/errors.ts';
+import { TurnBudget } from '../../base/time/turn-budget.ts';
+import { ReadThrottle } from './read-throttle.ts';
 
 /** Parsing budget per event loop turn, in lines. A header is one line, and a chunk of a chunked body is two. */
 const linesPerTurn = 2048;

@@ -13,11 +13,11 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls';
-import { type Address, addressToText } from '../../base/address.js';
-import { after, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { type Logger, silentLogger } from '../../base/logger.js';
+import { type Address, addressToText } from '../../base/address.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { type Logger, silentLogger } from '../../base/logger.ts';
 import type {
   Connection,
   Connections,
@@ -25,23 +25,23 @@ import type {
   DialOptions,
   PeerCertificate,
   TlsSteps,
-} from './connections.js';
-import { connectionToDuplex } from './connection-duplex.js';
-import type { Counter, Metrics } from '../metrics/api.js';
-import { noMetrics } from '../metrics/no-metrics.js';
-import type { AwakeLoop } from './awake-loop.js';
-import { throttleHandshakes } from './throttled-handshakes.js';
-import { ReadTimeSlice } from './read-time-slice.js';
-import { SocketConnection } from './socket-connection.js';
-import { awaitDial } from './socket-dial.js';
-import { type ListenFailures, startListening } from './socket-listening.js';
-import { countAcceptFailures, remoteOf, resetSocket, TcpConnections } from './tcp-connections.js';
-import { findTlsError } from './tls-errors.js';
-import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
-import type { Certificates, ConnectTls } from '../tls/tls-options.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { type UnauthenticatedConnection, UnauthenticatedLimit } from './unauthenticated-limit.js';
-import { transportMetrics } from './transport-metrics.js';
+} from './connections.ts';
+import { connectionToDuplex } from './connection-duplex.ts';
+import type { Counter, Metrics } from '../metrics/api.ts';
+import { noMetrics } from '../metrics/no-metrics.ts';
+import type { AwakeLoop } from './awake-loop.ts';
+import { throttleHandshakes } from './throttled-handshakes.ts';
+import { ReadTimeSlice } from './read-time-slice.ts';
+import { SocketConnection } from './socket-connection.ts';
+import { awaitDial } from './socket-dial.ts';
+import { type ListenFailures, startListening } from './socket-listening.ts';
+import { countAcceptFailures, remoteOf, resetSocket, TcpConnections } from './tcp-connections.ts';
+import { findTlsError } from './tls-errors.ts';
+import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.ts';
+import type { Certificates, ConnectTls } from '../tls/tls-options.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from './unauthenticated-limit.ts';
+import { transportMetrics } from './transport-metrics.ts';
 
 /** Options of TLS connections. Certificates and keys are PEM text. */
 export interface TlsConnectionsOptions extends ConnectTls {

@@ -1,4 +1,4 @@
-import { findSystemCode } from './transport-errors.js';
+import { findSystemCode } from './transport-errors.ts';
 
 /** The cause of a TLS connection failure that requires action by an operator. */
 export interface TlsError {

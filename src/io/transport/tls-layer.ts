@@ -1,9 +1,9 @@
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import type { Clock } from '../../base/clock.js';
-import type { IncomingStream, Layer, LayerExit } from './layered-listener.js';
-import { throttleHandshakes } from './throttled-handshakes.js';
-import { toCertificate } from './tls-connections.js';
-import { findSystemCode } from './transport-errors.js';
+import type { Clock } from '../../base/clock.ts';
+import type { IncomingStream, Layer, LayerExit } from './layered-listener.ts';
+import { throttleHandshakes } from './throttled-handshakes.ts';
+import { toCertificate } from './tls-connections.ts';
+import { findSystemCode } from './transport-errors.ts';
 
 /**
  * TLS termination for client connections, with replaceable certificates. It opens no port: `layer` is one of the

@@ -1,6 +1,6 @@
-import { type Address, addressToText } from '../../base/address.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { DialFailure } from './connections.js';
+import { type Address, addressToText } from '../../base/address.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { DialFailure } from './connections.ts';
 
 /** Creates the error for a failed dial, with the kind of failure as its `details`. */
 export function dialError(to: Address, failure: DialFailure, cause?: unknown): ClusterError {

@@ -1,4 +1,4 @@
-import { declareCounter } from '../metrics/declared-metric.js';
+import { declareCounter } from '../metrics/declared-metric.ts';
 
 /** The metrics of sockets. */
 export const transportMetrics = {

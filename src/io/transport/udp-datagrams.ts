@@ -1,18 +1,18 @@
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { isIP, isIPv4, isIPv6 } from 'node:net';
-import { type Address, findAddress } from '../../base/address.js';
-import { assert } from '../../base/assert.js';
-import type { Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { datagramBytesMax } from '../../base/limits.js';
-import { type Logger, silentLogger } from '../../base/logger.js';
-import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.js';
-import type { HostResolver } from './host-resolver.js';
-import { NameCache, type NameCacheDeps } from './name-cache.js';
-import type { Counter, Metrics } from '../metrics/api.js';
-import { noMetrics } from '../metrics/no-metrics.js';
-import { bindError, findSystemCode } from './transport-errors.js';
-import { transportMetrics } from './transport-metrics.js';
+import { type Address, findAddress } from '../../base/address.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { datagramBytesMax } from '../../base/limits.ts';
+import { type Logger, silentLogger } from '../../base/logger.ts';
+import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.ts';
+import type { HostResolver } from './host-resolver.ts';
+import { NameCache, type NameCacheDeps } from './name-cache.ts';
+import type { Counter, Metrics } from '../metrics/api.ts';
+import { noMetrics } from '../metrics/no-metrics.ts';
+import { bindError, findSystemCode } from './transport-errors.ts';
+import { transportMetrics } from './transport-metrics.ts';
 
 /**
  * Size of the kernel's receive buffer, which holds datagrams while the event loop is blocked. The system may grant less

@@ -1,12 +1,12 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { remoteToSource } from '../../base/ip-range.js';
-import type { Logger } from '../../base/logger.js';
-import { every } from '../../base/time/every.js';
-import { whenOverdue } from '../../base/time/when-overdue.js';
-import type { Metrics } from '../metrics/api.js';
-import { noMetrics } from '../metrics/no-metrics.js';
-import { transportMetrics } from './transport-metrics.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { remoteToSource } from '../../base/ip-range.ts';
+import type { Logger } from '../../base/logger.ts';
+import { every } from '../../base/time/every.ts';
+import { whenOverdue } from '../../base/time/when-overdue.ts';
+import type { Metrics } from '../metrics/api.ts';
+import { noMetrics } from '../metrics/no-metrics.ts';
+import { transportMetrics } from './transport-metrics.ts';
 
 export interface UnauthenticatedLimitDeps {
   readonly clock: Clock;

@@ -1,10 +1,10 @@
-import type { Clock } from '../../base/clock.js';
-import { errorText } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { connectionToDuplex } from './connection-duplex.js';
-import type { Connection, ConnectionEnd, ConnectionHandlers, InnerConnection, PeerCertificate } from './connections.js';
-import type { RsocketUpgrade } from './rsocket-websocket.js';
+import type { Clock } from '../../base/clock.ts';
+import { errorText } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { connectionToDuplex } from './connection-duplex.ts';
+import type { Connection, ConnectionEnd, ConnectionHandlers, InnerConnection, PeerCertificate } from './connections.ts';
+import type { RsocketUpgrade } from './rsocket-websocket.ts';
 
 export interface WebSocketDetectorOptions {
   /** Bytes of WebSocket data that are read before the client is authenticated. The rest waits in the socket. */
@@ -33,7 +33,7 @@ export function createWebSocketDetector(
   let loading: Promise<RsocketUpgrade> | undefined;
   const upgrade: Upgrade = (connection, onOpen) => {
     const stream = connectionToDuplex(connection);
-    loading ??= import('./rsocket-websocket.js').then((module) => module.createRsocketUpgrade(clock, allowsBrowsers));
+    loading ??= import('./rsocket-websocket.ts').then((module) => module.createRsocketUpgrade(clock, allowsBrowsers));
     const refuse = (reason: string): void => {
       log.warn('the WebSocket of an RSocket client was refused', 'websocket', { remote: connection.remote, reason });
       stream.destroy();

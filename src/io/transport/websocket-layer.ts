@@ -1,12 +1,12 @@
 import { createServer, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
-import type { Clock } from '../../base/clock.js';
-import type { Layer } from './layered-listener.js';
-import { throttleRequests } from './throttled-requests.js';
-import { ReadTimeSlice } from './read-time-slice.js';
-import { deviceReading } from './transport-defaults.js';
-import { respondToPings, limitFrames } from './websocket-limits.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Layer } from './layered-listener.ts';
+import { throttleRequests } from './throttled-requests.ts';
+import { ReadTimeSlice } from './read-time-slice.ts';
+import { deviceReading } from './transport-defaults.ts';
+import { respondToPings, limitFrames } from './websocket-limits.ts';
 
 /** Which WebSocket clients are accepted. */
 export interface WebSocketLayerOptions {

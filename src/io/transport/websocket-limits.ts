@@ -1,9 +1,9 @@
 /** Limits that keep a WebSocket client from blocking the event loop with frames that carry little or no data. */
 import type { Writable } from 'node:stream';
 import type { WebSocket } from 'ws';
-import { assert } from '../../base/assert.js';
-import { readField } from '../../base/errors.js';
-import type { ReadTimeSlice } from './read-time-slice.js';
+import { assert } from '../../base/assert.ts';
+import { readField } from '../../base/errors.ts';
+import type { ReadTimeSlice } from './read-time-slice.ts';
 
 /**
  * A message may have this many fragments of any size. With more, the fragments must average at least `fragmentBytesMin`

@@ -1,6 +1,6 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { perClock } from '../../base/time/per-clock.js';
-import { endTurnWith } from '../../base/time/slices.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { perClock } from '../../base/time/per-clock.ts';
+import { endTurnWith } from '../../base/time/slices.ts';
 
 /** Writes some bytes to one client. Returns true if it must be called again. */
 export type ClientWrite = () => boolean | void;

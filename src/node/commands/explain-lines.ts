@@ -1,5 +1,5 @@
 import pc from 'picocolors';
-import type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from '../../cluster/bus/explain.js';
+import type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from '../../cluster/bus/explain.ts';
 
 /**
  * Formats the output of `scalebus explain`: who gets an event, with one line for each subscription, node, group and

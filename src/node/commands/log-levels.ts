@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import type { GuestCommandRuntime, CommandRuntime } from '../../host/commands/command.js';
-import { nodeServiceName } from '../../host/node-version.js';
-import type { NodeLevel, NodeLevels } from '../telemetry/log-level-fields.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { GuestCommandRuntime, CommandRuntime } from '../../host/commands/command.ts';
+import { nodeServiceName } from '../../host/node-version.ts';
+import type { NodeLevel, NodeLevels } from '../telemetry/log-level-fields.ts';
 
 /**
  * Throws `incompatible` if the node to which the command is connected is too old to support log levels. Such a node

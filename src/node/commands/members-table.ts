@@ -1,7 +1,7 @@
 import pc from 'picocolors';
-import type { MemberView } from '../../host/commands/guest-node.js';
-import { versionToText } from '../../host/node-version.js';
-import { hostTagPrefix } from '../options/node-tags.js';
+import type { MemberView } from '../../host/commands/guest-node.ts';
+import { versionToText } from '../../host/node-version.ts';
+import { hostTagPrefix } from '../options/node-tags.ts';
 
 /**
  * Formats the output of `scalebus members` as a table. Host tags, which describe the machine, are shown only with

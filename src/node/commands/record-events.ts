@@ -1,9 +1,9 @@
 import { appendFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
-import type { BusEvent } from '../../cluster/bus/api.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import { toJson } from '../../base/plain-json.js';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { toJson } from '../../base/plain-json.ts';
 
 /** Passes events on, and adds each to a file that `rule try` can replay. */
 export async function* recordEvents(

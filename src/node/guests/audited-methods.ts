@@ -1,5 +1,5 @@
 // `npm run operations` writes this file from the `operations.ts` files.
-import type { AuditRule } from '../../host/operations/audit-rule.js';
+import type { AuditRule } from '../../host/operations/audit-rule.ts';
 
 /** The built-in methods that change something. A node records its guests by this table, and so loads no operation. */
 export const auditedMethods = new Map<string, AuditRule>([

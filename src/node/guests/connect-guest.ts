@@ -2,37 +2,37 @@
  * Connects a guest: a program, such as the command line, that uses the cluster through one node without becoming a
  * member. Each method of the guest is an RPC call to that node's built-in service, `guestContract`.
  */
-import { GuestLinks } from '../../cluster/link/guest-links.js';
-import { guestNamePrefix } from '../../cluster/link/hello-message.js';
-import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
-import { resolveLinkOptions } from '../../cluster/link/link-options.js';
-import { traceCapability } from '../../cluster/rpc/call-metadata.js';
-import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
-import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
-import { ClusterError } from '../../base/errors.js';
-import { waitMaxMs } from '../../base/limits.js';
-import { labelCapability, type Link } from '../../cluster/link/api.js';
-import type { NodeEnvironment } from '../../host/environment.js';
-import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
-import { guestContract, type GuestMethods } from './guest-contract.js';
-import { GuestContext } from '../../cluster/rpc/guest-context.js';
+import { GuestLinks } from '../../cluster/link/guest-links.ts';
+import { guestNamePrefix } from '../../cluster/link/hello-message.ts';
+import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.ts';
+import { resolveLinkOptions } from '../../cluster/link/link-options.ts';
+import { traceCapability } from '../../cluster/rpc/call-metadata.ts';
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.ts';
+import { NodeRpc } from '../../cluster/rpc/node-rpc.ts';
+import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { waitMaxMs } from '../../base/limits.ts';
+import { labelCapability, type Link } from '../../cluster/link/api.ts';
+import type { NodeEnvironment } from '../../host/environment.ts';
+import { ForwardedItems } from '../../cluster/rpc/forwarded-items.ts';
+import { guestContract, type GuestMethods } from './guest-contract.ts';
+import { GuestContext } from '../../cluster/rpc/guest-context.ts';
 import type {
   GuestCallOptions,
   GuestNode,
   GuestSendOptions,
   GuestSubscribeOptions,
-} from '../../host/commands/guest-node.js';
-import { createGuestEnvironment } from '../guest-environment.js';
-import { createOptionSources } from '../node-environment.js';
-import type { Given } from '../../config/field.js';
-import { address as nodeAddress, duration, fields, list, text as anyText } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { nodeFields } from '../options/node-fields.js';
-import { resolveNodeOptions } from '../options/node-options.js';
-import { local } from '../../cluster/membership/node-profiles.js';
-import { readUserName } from '../../io/nodejs/process-info.js';
+} from '../../host/commands/guest-node.ts';
+import { createGuestEnvironment } from '../guest-environment.ts';
+import { createOptionSources } from '../node-environment.ts';
+import type { Given } from '../../config/field.ts';
+import { address as nodeAddress, duration, fields, list, text as anyText } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { nodeFields } from '../options/node-fields.ts';
+import { resolveNodeOptions } from '../options/node-options.ts';
+import { local } from '../../cluster/membership/node-profiles.ts';
+import { readUserName } from '../../io/nodejs/process-info.ts';
 
 const guestFields = fields({
   /** Addresses of nodes as `host:port`, tried in order. @defaultValue ports 7700 to 7715 on 127.0.0.1 */

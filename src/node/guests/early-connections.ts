@@ -1,4 +1,4 @@
-import type { Connection } from '../../io/transport/connections.js';
+import type { Connection } from '../../io/transport/connections.ts';
 
 /** Maximum number of connections held while the node starts. Further ones are closed, and their nodes dial again. */
 const earlyMax = 64;

@@ -1,11 +1,11 @@
-import type { CallContext } from '../../cluster/rpc/service-types.js';
-import type { AuditLog } from '../../host/audit-log.js';
-import { fieldToText, findAction, findSubject, isFrequentRequest } from '../../host/operations/audit-rule.js';
-import { auditedMethods } from './audited-methods.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Links } from '../../cluster/link/api.js';
-import type { GuestCall } from './guest-contract.js';
-import { findAddress } from '../../base/address.js';
+import type { CallContext } from '../../cluster/rpc/service-types.ts';
+import type { AuditLog } from '../../host/audit-log.ts';
+import { fieldToText, findAction, findSubject, isFrequentRequest } from '../../host/operations/audit-rule.ts';
+import { auditedMethods } from './audited-methods.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Links } from '../../cluster/link/api.ts';
+import type { GuestCall } from './guest-contract.ts';
+import { findAddress } from '../../base/address.ts';
 
 /**
  * Records in the audit log the changes that guests make. A guest is a program, such as the command line, that connects

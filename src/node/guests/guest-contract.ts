@@ -2,17 +2,17 @@
  * The RPC contract between a node and its guests. A guest is a program, such as the command line, that connects to one
  * node without joining the cluster. The node publishes, subscribes and calls on its behalf.
  */
-import { call, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { Explanation } from '../../cluster/bus/explain.js';
-import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
-import type { SummaryQuery } from '../summary/api.js';
-import type { NodeFigures } from '../summary/node-figures.js';
-import type { ServiceInstance } from '../../cluster/rpc/api.js';
-import type { AuditEntry } from '../../host/audit-store.js';
-import type { NodeSchemas } from './node-schemas.js';
-import type { MemberView, NodeStats } from '../../host/commands/guest-node.js';
-import { nodeServiceName } from '../../host/node-version.js';
-import type { LevelChange, NodeLevel, NodeLevels } from '../telemetry/log-level-fields.js';
+import { call, defineService, stream } from '../../cluster/rpc/contract.ts';
+import type { Explanation } from '../../cluster/bus/explain.ts';
+import type { BusEvent, Receipt } from '../../cluster/bus/api.ts';
+import type { SummaryQuery } from '../summary/api.ts';
+import type { NodeFigures } from '../summary/node-figures.ts';
+import type { ServiceInstance } from '../../cluster/rpc/api.ts';
+import type { AuditEntry } from '../../host/audit-store.ts';
+import type { NodeSchemas } from './node-schemas.ts';
+import type { MemberView, NodeStats } from '../../host/commands/guest-node.ts';
+import { nodeServiceName } from '../../host/node-version.ts';
+import type { LevelChange, NodeLevel, NodeLevels } from '../telemetry/log-level-fields.ts';
 
 /** An event or request of a guest. */
 export interface GuestMessage {

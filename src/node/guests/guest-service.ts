@@ -1,19 +1,19 @@
 import { map } from 'rxjs/internal/operators/map';
 import { Observable } from 'rxjs/internal/Observable';
-import { eventsOf } from '../../cluster/bus/define-event.js';
-import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import { type LossySource, withOverflow } from '../../cluster/rpc/sources.js';
-import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import type { BusEvent, PublishOptions, RequestOptions } from '../../cluster/bus/api.js';
-import type { Member } from '../../cluster/membership/api.js';
-import type { InvokeOptions } from '../../cluster/rpc/api.js';
-import type { RunningParts } from '../assemble.js';
-import { cancelOf } from '../../cluster/rpc/cancel-of.js';
-import { explainWithSimilar, readSummary } from '../summary/node-summary.js';
-import { readFigures } from '../summary/node-figures.js';
-import { type NodeSchemas, toJsonSchema } from './node-schemas.js';
-import type { NodeEnvironment } from '../../host/environment.js';
-import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
+import { eventsOf } from '../../cluster/bus/define-event.ts';
+import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.ts';
+import { type LossySource, withOverflow } from '../../cluster/rpc/sources.ts';
+import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import type { BusEvent, PublishOptions, RequestOptions } from '../../cluster/bus/api.ts';
+import type { Member } from '../../cluster/membership/api.ts';
+import type { InvokeOptions } from '../../cluster/rpc/api.ts';
+import type { RunningParts } from '../assemble.ts';
+import { cancelOf } from '../../cluster/rpc/cancel-of.ts';
+import { explainWithSimilar, readSummary } from '../summary/node-summary.ts';
+import { readFigures } from '../summary/node-figures.ts';
+import { type NodeSchemas, toJsonSchema } from './node-schemas.ts';
+import type { NodeEnvironment } from '../../host/environment.ts';
+import { ForwardedItems } from '../../cluster/rpc/forwarded-items.ts';
 import {
   type AuditQuery,
   servedContract,
@@ -21,14 +21,14 @@ import {
   type GuestInterest,
   type GuestMessage,
   type GuestMethods,
-} from './guest-contract.js';
-import type { MemberView } from '../../host/commands/guest-node.js';
-import { TaggedMembers } from '../member-tags.js';
-import { readStats } from './node-stats.js';
-import { TopicMeter } from './topic-meter.js';
-import type { AuditLog } from '../../host/audit-log.js';
-import { GuestAudit } from './guest-audit.js';
-import { logLevelHandlers } from '../telemetry/log-level-handlers.js';
+} from './guest-contract.ts';
+import type { MemberView } from '../../host/commands/guest-node.ts';
+import { TaggedMembers } from '../member-tags.ts';
+import { readStats } from './node-stats.ts';
+import { TopicMeter } from './topic-meter.ts';
+import type { AuditLog } from '../../host/audit-log.ts';
+import { GuestAudit } from './guest-audit.ts';
+import { logLevelHandlers } from '../telemetry/log-level-handlers.ts';
 
 /**
  * Registers the built-in service through which guests use this node. A guest is a program, such as the command line,

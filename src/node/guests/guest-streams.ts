@@ -1,7 +1,7 @@
-import { historyTag } from '../../features/history/api/legacy-tag.js';
-import { defineFeature } from '../../host/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { streamAccessContract, streamAccessHandlers } from '../../state/streams/stream-access.js';
+import { historyTag } from '../../features/history/api/legacy-tag.ts';
+import { defineFeature } from '../../host/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { streamAccessContract, streamAccessHandlers } from '../../state/streams/stream-access.ts';
 
 /**
  * Registers the service through which guests use recorded streams on any node. A guest is a program, such as the
@@ -16,7 +16,7 @@ export const guestStreams = defineFeature({
   name: 'streams of guests',
   onLinked: (host) => {
     const rejectIfInUse = async (stream: string): Promise<void> =>
-      (await import('./refuse-used-stream.js')).refuseUsedStream(host, stream);
+      (await import('./refuse-used-stream.ts')).refuseUsedStream(host, stream);
     const findDeclared = async (stream: string): Promise<{ isBack: boolean } | undefined> => {
       const { streams: running } = await host.use(streams);
       const isDeclared = await running.parts.owners?.hasResource(stream);
@@ -26,7 +26,7 @@ export const guestStreams = defineFeature({
       refuseUsed: rejectIfInUse,
       findDeclared,
       explainUnavailable: async (infos) =>
-        (await import('../../state/streams/explain-unavailable.js')).explainUnavailable(host, infos),
+        (await import('../../state/streams/explain-unavailable.ts')).explainUnavailable(host, infos),
     });
     host.clusterParts.rpc.register(streamAccessContract, handlers, {
       id: 'node',

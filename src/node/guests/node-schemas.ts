@@ -2,7 +2,7 @@
  * The JSON Schemas of the application's services and events, and helpers with which the console builds its OpenAPI and
  * AsyncAPI documents from them.
  */
-import { errorText, readField } from '../../base/errors.js';
+import { errorText, readField } from '../../base/errors.ts';
 
 /** The JSON Schemas that one node knows. */
 export interface NodeSchemas {

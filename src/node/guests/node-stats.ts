@@ -1,6 +1,6 @@
-import type { NodeStats } from '../../host/commands/guest-node.js';
-import type { RunningParts } from '../assemble.js';
-import type { TopicMeter } from './topic-meter.js';
+import type { NodeStats } from '../../host/commands/guest-node.ts';
+import type { RunningParts } from '../assemble.ts';
+import type { TopicMeter } from './topic-meter.ts';
 
 /** Reads a node's counters. */
 export function readStats(parts: RunningParts, meter: TopicMeter): NodeStats {

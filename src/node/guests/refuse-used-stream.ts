@@ -1,10 +1,10 @@
-import { ClusterError } from '../../base/errors.js';
-import { toOwnName } from '../../base/tenant-names.js';
-import { sleep } from '../../base/time/waiting.js';
-import { dataOwnersOf } from '../../host/data-owners.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { streams } from '../../state/streams/feature.js';
-import { listOwnerIds } from '../../state/streams/stream-owners.js';
+import { ClusterError } from '../../base/errors.ts';
+import { toOwnName } from '../../base/tenant-names.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { dataOwnersOf } from '../../host/data-owners.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { streams } from '../../state/streams/feature.ts';
+import { listOwnerIds } from '../../state/streams/stream-owners.ts';
 
 /** How long to wait for an owner whose resource was just deleted. A bridge needs a few seconds to stop. */
 const stopWaitMs = 5000;

@@ -1,8 +1,8 @@
-import type { TopicRate } from '../../host/commands/guest-node.js';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { normalizeTopic } from '../../base/topic.js';
-import { TopRows } from '../summary/top-rows.js';
-import { visitInTurns } from '../../base/time/turns.js';
+import type { TopicRate } from '../../host/commands/guest-node.ts';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { normalizeTopic } from '../../base/topic.ts';
+import { TopRows } from '../summary/top-rows.ts';
+import { visitInTurns } from '../../base/time/turns.ts';
 
 /** Counting stops after this time without a query. */
 export const meterIdleMs = 5000;

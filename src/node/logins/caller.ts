@@ -1,12 +1,12 @@
-import { type Access, type AdminArea, adminAreas, type FixedAccess } from '../../cluster/access/api.js';
-import { type Action, always, type Grants, type Subjects } from '../../cluster/access/grants.js';
-import { Principal, type Permission } from '../../cluster/access/principal.js';
-import type { RevokedSignal } from '../../cluster/access/revocations.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { readLoginName } from '../../base/tenant-names.js';
-import type { Clock } from '../../base/clock.js';
-import { Alarm } from '../../base/time/alarm.js';
-import { majorityMs } from '../../base/time/cautious-time.js';
+import { type Access, type AdminArea, adminAreas, type FixedAccess } from '../../cluster/access/api.ts';
+import { type Action, always, type Grants, type Subjects } from '../../cluster/access/grants.ts';
+import { Principal, type Permission } from '../../cluster/access/principal.ts';
+import type { RevokedSignal } from '../../cluster/access/revocations.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { readLoginName } from '../../base/tenant-names.ts';
+import type { Clock } from '../../base/clock.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import { majorityMs } from '../../base/time/cautious-time.ts';
 
 /** A user of the console, as returned by a login function. */
 export interface ConsoleUser {

@@ -1,11 +1,11 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import { textToBytes } from '../../base/text.js';
-import { readLoginName } from '../../base/tenant-names.js';
-import type { FixedAccess } from '../../cluster/access/api.js';
-import type { Passwords } from '../../cluster/access/passwords.js';
-import type { Secrets } from '../../base/secrets.js';
-import { type ConsoleUser, mayUseConsole } from './caller.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { textToBytes } from '../../base/text.ts';
+import { readLoginName } from '../../base/tenant-names.ts';
+import type { FixedAccess } from '../../cluster/access/api.ts';
+import type { Passwords } from '../../cluster/access/passwords.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { type ConsoleUser, mayUseConsole } from './caller.ts';
 
 /** Finds the user of a name and a password. */
 export type ConsoleLogin = (

@@ -3,20 +3,20 @@
  * login of a browser. It is held by the node that opened it, and the other consoles look it up there.
  */
 import { createHash } from 'node:crypto';
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import { waitUntil } from '../../base/time/waiting.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { perNode } from '../../host/host-of.js';
-import { passwordsOf } from '../../host/node-passwords.js';
-import { callEachNode } from '../../host/operations/call-nodes.js';
-import { wiresOf } from '../../host/operations/wire.js';
-import { NodeSecrets } from '../../io/nodejs/node-secrets.js';
-import { registry } from '../../state/registry/feature.js';
-import { readPasswordMarks } from '../../state/resources/api/account-password.js';
-import { ApiTokens, type TokenNotifier } from './api-tokens.js';
-import { Logins, type LoginSources, type SessionUser } from './logins.js';
-import { SessionTable } from './session-table.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import { waitUntil } from '../../base/time/waiting.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { perNode } from '../../host/host-of.ts';
+import { passwordsOf } from '../../host/node-passwords.ts';
+import { callEachNode } from '../../host/operations/call-nodes.ts';
+import { wiresOf } from '../../host/operations/wire.ts';
+import { NodeSecrets } from '../../io/nodejs/node-secrets.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { readPasswordMarks } from '../../state/resources/api/account-password.ts';
+import { ApiTokens, type TokenNotifier } from './api-tokens.ts';
+import { Logins, type LoginSources, type SessionUser } from './logins.ts';
+import { SessionTable } from './session-table.ts';
 
 /** The service by which consoles share sessions, and announce the end of a token. */
 export const sessionsContract = defineService('scalebus.console', {

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import type { Logger } from '../../base/logger.js';
-import { retryPauseMs } from '../../base/time/retry.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import type { Logger } from '../../base/logger.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
 
 interface PendingRevocationDeps {
   readonly clock: Clock;

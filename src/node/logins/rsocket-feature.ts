@@ -1,12 +1,12 @@
-import { ClusterError } from '../../base/errors.js';
-import { defineFeature, type Feature, type FeatureHost } from '../../host/feature.js';
-import type { ResolvedNodeOptions } from '../options/node-options.js';
-import type { RsocketLogins } from './rsocket-logins.js';
+import { ClusterError } from '../../base/errors.ts';
+import { defineFeature, type Feature, type FeatureHost } from '../../host/feature.ts';
+import type { ResolvedNodeOptions } from '../options/node-options.ts';
+import type { RsocketLogins } from './rsocket-logins.ts';
 
 /** The feature that authenticates RSocket clients. It runs only with the option `rsocketAccounts`. */
 export const rsocketLogins: Feature<RsocketLogins, unknown, ResolvedNodeOptions> = defineFeature({
   name: 'logins of RSocket clients',
-  load: () => import('./rsocket-logins.js'),
+  load: () => import('./rsocket-logins.ts'),
   onJoined: async (host: FeatureHost<ResolvedNodeOptions>) => {
     if (host.options.rsocketAccounts === true) await host.use(rsocketLogins);
   },

@@ -1,15 +1,15 @@
-import type { AccountLogin, RsocketClient } from '../../cluster/link/link-options.js';
-import { findCredentials, type RsocketCredentials } from '../../cluster/rpc/composite-metadata.js';
-import { compositeMime, scalecubeMime } from '../../cluster/link/stream-kinds.js';
-import { isLoopbackHost } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import { WarningLog } from '../../base/warning-log.js';
-import { remoteToHost } from '../../base/ip-range.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { Caller } from './caller.js';
-import { EarlyLogin } from './logins.js';
-import { createLogins } from './node-logins.js';
-import { findScalecubeCredentials } from './scalecube-credentials.js';
+import type { AccountLogin, RsocketClient } from '../../cluster/link/link-options.ts';
+import { findCredentials, type RsocketCredentials } from '../../cluster/rpc/composite-metadata.ts';
+import { compositeMime, scalecubeMime } from '../../cluster/link/stream-kinds.ts';
+import { isLoopbackHost } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { WarningLog } from '../../base/warning-log.ts';
+import { remoteToHost } from '../../base/ip-range.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { Caller } from './caller.ts';
+import { EarlyLogin } from './logins.ts';
+import { createLogins } from './node-logins.ts';
+import { findScalecubeCredentials } from './scalecube-credentials.ts';
 
 type Host = FeatureHost<{ readonly tls?: unknown }>;
 

@@ -1,7 +1,7 @@
 /** Reads the credentials that a client of ScaleCube Services, a Java microservice library, sends as the data of SETUP. */
-import { ByteReader } from '../../base/bytes.js';
-import { bytesToText } from '../../base/text.js';
-import type { RsocketCredentials } from '../../cluster/rpc/composite-metadata.js';
+import { ByteReader } from '../../base/bytes.ts';
+import { bytesToText } from '../../base/text.ts';
+import type { RsocketCredentials } from '../../cluster/rpc/composite-metadata.ts';
 
 /** The constants of the Java Object Serialization Stream Protocol that a map of credentials uses. */
 const java = {

@@ -1,9 +1,9 @@
-import { Revocations, type RevokedSignal } from '../../cluster/access/revocations.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import type { ConsoleUser } from './caller.js';
-import type { SessionUser } from './logins.js';
-import { ownerOf } from './token-list.js';
+import { Revocations, type RevokedSignal } from '../../cluster/access/revocations.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import type { ConsoleUser } from './caller.ts';
+import type { SessionUser } from './logins.ts';
+import { ownerOf } from './token-list.ts';
 
 /** Maximum lifetime of a session, regardless of activity. */
 export const sessionMs: number = 12 * 3_600_000;

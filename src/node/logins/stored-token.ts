@@ -1,8 +1,8 @@
-import { roleFields } from '../../cluster/access/options.js';
-import type { Resolved } from '../../config/field.js';
-import { count, fields, having, text } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { tokensPath } from '../../state/resources/api/tokens-path.js';
+import { roleFields } from '../../cluster/access/options.ts';
+import type { Resolved } from '../../config/field.ts';
+import { count, fields, having, text } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { tokensPath } from '../../state/resources/api/tokens-path.ts';
 
 const { view, manage, publish, subscribe, request, call, follow, append, start, work, consume, provide, join } =
   roleFields.shape;

@@ -1,14 +1,14 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { readLoginName } from '../../base/tenant-names.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import { createYield } from '../../base/time/turns.js';
-import { cautiousMs, majorityMs } from '../../base/time/cautious-time.js';
-import type { Registry } from '../../state/registry/api.js';
-import type { readPasswordMarks } from '../../state/resources/api/account-password.js';
-import { pathToId, type StoredToken, LazyToken } from './stored-token.js';
-import { tokensPath } from '../../state/resources/api/tokens-path.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { readLoginName } from '../../base/tenant-names.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import { createYield } from '../../base/time/turns.ts';
+import { cautiousMs, majorityMs } from '../../base/time/cautious-time.ts';
+import type { Registry } from '../../state/registry/api.ts';
+import type { readPasswordMarks } from '../../state/resources/api/account-password.ts';
+import { pathToId, type StoredToken, LazyToken } from './stored-token.ts';
+import { tokensPath } from '../../state/resources/api/tokens-path.ts';
 
 export interface TokenListParts {
   readonly registry: Pick<Registry, 'list'>;

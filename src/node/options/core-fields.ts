@@ -4,14 +4,14 @@
  * *link* is the connection between two nodes.
  */
 
-import { keyField } from '../../cluster/access/node-key.js';
-import { accessFields } from '../../cluster/access/options.js';
-import { busFields } from '../../cluster/bus/options.js';
-import type { RsocketAccountAuthenticator, RsocketAuthenticator } from '../../cluster/link/link-options.js';
-import type { Profile } from '../../cluster/membership/node-profiles.js';
-import type { Middleware } from '../../cluster/rpc/context-types.js';
-import { rpcFields } from '../../cluster/rpc/rpc-options.js';
-import type { Field } from '../../config/field.js';
+import { keyField } from '../../cluster/access/node-key.ts';
+import { accessFields } from '../../cluster/access/options.ts';
+import { busFields } from '../../cluster/bus/options.ts';
+import type { RsocketAccountAuthenticator, RsocketAuthenticator } from '../../cluster/link/link-options.ts';
+import type { Profile } from '../../cluster/membership/node-profiles.ts';
+import type { Middleware } from '../../cluster/rpc/context-types.ts';
+import { rpcFields } from '../../cluster/rpc/rpc-options.ts';
+import type { Field } from '../../config/field.ts';
 import {
   address,
   boolean,
@@ -29,19 +29,19 @@ import {
   secret,
   text,
   withMethods,
-} from '../../config/kinds.js';
-import { addressToText, findAddress } from '../../base/address.js';
-import { readField } from '../../base/errors.js';
-import { isNodeName } from '../../base/ids.js';
-import { memberMetadataBytesMax } from '../../base/limits.js';
-import { describeGiven } from '../../base/option-checks.js';
-import { utf8Length } from '../../base/text.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import { loggerField } from '../../io/nodejs/choose-logger.js';
-import { dataKeyFields } from './data-key-options.js';
-import { telemetryFields } from '../telemetry/telemetry-options.js';
-import { tagsField } from './node-tags.js';
-import { logLevels } from '../../base/logger.js';
+} from '../../config/kinds.ts';
+import { addressToText, findAddress } from '../../base/address.ts';
+import { readField } from '../../base/errors.ts';
+import { isNodeName } from '../../base/ids.ts';
+import { memberMetadataBytesMax } from '../../base/limits.ts';
+import { describeGiven } from '../../base/option-checks.ts';
+import { utf8Length } from '../../base/text.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import { loggerField } from '../../io/nodejs/choose-logger.ts';
+import { dataKeyFields } from './data-key-options.ts';
+import { telemetryFields } from '../telemetry/telemetry-options.ts';
+import { tagsField } from './node-tags.ts';
+import { logLevels } from '../../base/logger.ts';
 
 const awakeUsMax = 10_000;
 const nodeName = textMatching('1 to 63 letters, digits, ".", "_" or "-", beginning with a letter or digit', isNodeName);

@@ -1,16 +1,16 @@
-import type { EngineFactory } from '../../cluster/link/link-engine.js';
-import { LiveAccess } from '../../cluster/access/live-access.js';
-import { resolveKey } from '../../cluster/access/node-key.js';
-import { resolveAccess } from '../../cluster/access/options.js';
-import { local, type Profile } from '../../cluster/membership/node-profiles.js';
-import type { RpcOptions } from '../../cluster/rpc/rpc-options.js';
-import type { Given, Resolved } from '../../config/field.js';
-import { isLoopbackHost } from '../../base/address.js';
-import { ClusterError } from '../../base/errors.js';
-import { type DataKeySources, resolveDataKeys } from './data-key-options.js';
-import { type coreFields, type linkTlsFields, toMicroseconds } from './core-fields.js';
-import type { createWebSocketDetector } from '../../io/transport/websocket-detector.js';
-import type { LinkOptions } from '../../cluster/link/link-options.js';
+import type { EngineFactory } from '../../cluster/link/link-engine.ts';
+import { LiveAccess } from '../../cluster/access/live-access.ts';
+import { resolveKey } from '../../cluster/access/node-key.ts';
+import { resolveAccess } from '../../cluster/access/options.ts';
+import { local, type Profile } from '../../cluster/membership/node-profiles.ts';
+import type { RpcOptions } from '../../cluster/rpc/rpc-options.ts';
+import type { Given, Resolved } from '../../config/field.ts';
+import { isLoopbackHost } from '../../base/address.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { type DataKeySources, resolveDataKeys } from './data-key-options.ts';
+import { type coreFields, type linkTlsFields, toMicroseconds } from './core-fields.ts';
+import type { createWebSocketDetector } from '../../io/transport/websocket-detector.ts';
+import type { LinkOptions } from '../../cluster/link/link-options.ts';
 
 /** Options of `createNode` of `scalebus/core`: those of a node without its features. All are optional. */
 export interface CoreNodeOptions extends Given<typeof coreFields> {}

@@ -1,9 +1,9 @@
 import { isAbsolute, relative, sep } from 'node:path';
-import type { KeySources } from '../../cluster/access/node-key.js';
-import type { Resolved } from '../../config/field.js';
-import { fields, list, path, secret } from '../../config/kinds.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import { textToBytes } from '../../base/text.js';
+import type { KeySources } from '../../cluster/access/node-key.ts';
+import type { Resolved } from '../../config/field.ts';
+import { fields, list, path, secret } from '../../config/kinds.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import { textToBytes } from '../../base/text.ts';
 
 /** Minimum length of a data key. Somebody who steals a backup can test guesses offline, at full speed. */
 const lengthMin = 32;

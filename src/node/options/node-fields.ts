@@ -1,13 +1,13 @@
-import { accessFields } from '../../cluster/access/options.js';
-import { boolean, choice, code, duration, fields, path, size } from '../../config/kinds.js';
-import { edgeFields } from '../../features/edge/options.js';
-import { filesFields } from '../../features/files/options.js';
-import { historyField } from '../../features/history/options.js';
-import type { NodeStorage } from '../../io/storage/api.js';
-import { registryField } from '../../state/registry/options.js';
-import { hasAll, memberFields, processFields } from './core-fields.js';
-import { dataKeyFields } from './data-key-options.js';
-import { resourceFields } from './resource-options.js';
+import { accessFields } from '../../cluster/access/options.ts';
+import { boolean, choice, code, duration, fields, path, size } from '../../config/kinds.ts';
+import { edgeFields } from '../../features/edge/options.ts';
+import { filesFields } from '../../features/files/options.ts';
+import { historyField } from '../../features/history/options.ts';
+import type { NodeStorage } from '../../io/storage/api.ts';
+import { registryField } from '../../state/registry/options.ts';
+import { hasAll, memberFields, processFields } from './core-fields.ts';
+import { dataKeyFields } from './data-key-options.ts';
+import { resourceFields } from './resource-options.ts';
 
 /** The options of `createNode`: the fields of `coreFields`, interleaved with those of the features. */
 export const nodeFields = fields({

@@ -1,14 +1,14 @@
-import type { EngineFactory } from '../../cluster/link/link-engine.js';
-import { rsocketJsEngines } from '../../cluster/link/rsocket-js-engine.js';
-import { loadRsocketJs } from '../../cluster/link/rsocket-js-module.js';
-import type { Given, Resolved } from '../../config/field.js';
-import { read } from '../../config/read.js';
-import { ClusterError } from '../../base/errors.js';
-import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.js';
-import { type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.js';
-import type { coreFields } from './core-fields.js';
-import { type OptionSources, resolveCoreOptions, type ResolvedCoreOptions } from './core-options.js';
-import { nodeFields } from './node-fields.js';
+import type { EngineFactory } from '../../cluster/link/link-engine.ts';
+import { rsocketJsEngines } from '../../cluster/link/rsocket-js-engine.ts';
+import { loadRsocketJs } from '../../cluster/link/rsocket-js-module.ts';
+import type { Given, Resolved } from '../../config/field.ts';
+import { read } from '../../config/read.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.ts';
+import { type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.ts';
+import type { coreFields } from './core-fields.ts';
+import { type OptionSources, resolveCoreOptions, type ResolvedCoreOptions } from './core-options.ts';
+import { nodeFields } from './node-fields.ts';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions extends Given<typeof nodeFields> {}

@@ -1,4 +1,4 @@
-import { converted, map, text } from '../../config/kinds.js';
+import { converted, map, text } from '../../config/kinds.ts';
 
 /** Prefix of the tags that describe the host. */
 export const hostTagPrefix = 'host.';

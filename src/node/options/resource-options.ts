@@ -1,7 +1,7 @@
-import type { Given } from '../../config/field.js';
-import { code, count, fields, secret } from '../../config/kinds.js';
-import type { DeviceProtocol } from '../../features/devices/api/device.js';
-import type { RuleFunctions, RuleSteps } from '../../features/rules/api.js';
+import type { Given } from '../../config/field.ts';
+import { code, count, fields, secret } from '../../config/kinds.ts';
+import type { DeviceProtocol } from '../../features/devices/api/device.ts';
+import type { RuleFunctions, RuleSteps } from '../../features/rules/api.ts';
 
 const isObject = (value: unknown): boolean => typeof value === 'object';
 

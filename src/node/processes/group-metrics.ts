@@ -1,8 +1,8 @@
-import type { ClusterNode } from '../cluster-node.js';
-import { mergeMetricLines, readMetricLines } from '../../io/metrics/metrics-page.js';
-import { invokeOnNode, operationsContract } from '../../host/operations-service/operations-contract.js';
-import { textToBytes } from '../../base/text.js';
-import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
+import type { ClusterNode } from '../cluster-node.ts';
+import { mergeMetricLines, readMetricLines } from '../../io/metrics/metrics-page.ts';
+import { invokeOnNode, operationsContract } from '../../host/operations-service/operations-contract.ts';
+import { textToBytes } from '../../base/text.ts';
+import { ProcessMetrics } from '../../io/metrics/process-metrics.ts';
 
 /**
  * Returns the metrics of all processes that share this node's HTTP port, each with the label `process`. A process that

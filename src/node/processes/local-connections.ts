@@ -1,9 +1,9 @@
 import { existsSync, rmSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import type { Address } from '../../base/address.js';
-import type { Logger } from '../../base/logger.js';
-import type { Connection, Connections, ConnectionServer, DialOptions } from '../../io/transport/connections.js';
+import type { Address } from '../../base/address.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Connection, Connections, ConnectionServer, DialOptions } from '../../io/transport/connections.ts';
 
 /**
  * Uses Unix sockets, which are cheaper than TCP, for links between the processes of one machine. Each socket file is

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
-import { addressToText, findAddress } from '../../base/address.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { read } from '../../config/read.js';
-import { nodeFields } from '../options/node-fields.js';
-import type { NodeOptions } from '../options/node-options.js';
-import { local } from '../../cluster/membership/node-profiles.js';
-import { isRestoredLabel } from '../../base/restored-label.js';
-import { readStoredNodeName } from '../../io/nodejs/stored-node-name.js';
+import { addressToText, findAddress } from '../../base/address.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { read } from '../../config/read.ts';
+import { nodeFields } from '../options/node-fields.ts';
+import type { NodeOptions } from '../options/node-options.ts';
+import { local } from '../../cluster/membership/node-profiles.ts';
+import { isRestoredLabel } from '../../base/restored-label.ts';
+import { readStoredNodeName } from '../../io/nodejs/stored-node-name.ts';
 
 /** The position of one process among the processes of a machine. */
 export interface ProcessPosition {

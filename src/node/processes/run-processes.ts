@@ -1,9 +1,9 @@
-import { ClusterError } from '../../base/errors.js';
-import { checkFunction, checkObject } from '../../base/option-checks.js';
-import { isSupervised } from '../../io/transport/socket-listening.js';
-import type { ClusterNode } from '../cluster-node.js';
-import { wasDrained } from '../../host/operations-service/drain.js';
-import type { NodeOptions } from '../options/node-options.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkFunction, checkObject } from '../../base/option-checks.ts';
+import { isSupervised } from '../../io/transport/socket-listening.ts';
+import type { ClusterNode } from '../cluster-node.ts';
+import { wasDrained } from '../../host/operations-service/drain.ts';
+import type { NodeOptions } from '../options/node-options.ts';
 
 /** The options of `createNode`, for all processes together. */
 export interface ProcessesOptions extends NodeOptions {
@@ -28,7 +28,7 @@ export async function runProcesses(options: ProcessesOptions, setup: (node: Clus
   process.on('SIGINT', stop).on('SIGTERM', stop);
   try {
     if (isSupervised()) await runWorker(shared, setup, stopRequest.signal);
-    else await (await import('./supervise.js')).supervise(processes, shared, stopRequest.signal);
+    else await (await import('./supervise.ts')).supervise(processes, shared, stopRequest.signal);
   } finally {
     process.off('SIGINT', stop).off('SIGTERM', stop);
   }
@@ -39,7 +39,7 @@ async function runWorker(
   setup: (node: ClusterNode) => unknown,
   signal: AbortSignal,
 ): Promise<void> {
-  const { runSupervised } = await import('./supervised-process.js');
+  const { runSupervised } = await import('./supervised-process.ts');
   await runSupervised(options, async (node, { onJoined, onReady }) => {
     if (signal.aborted) return;
     const stopRequest = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));

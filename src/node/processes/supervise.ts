@@ -2,16 +2,16 @@ import cluster, { type Worker } from 'node:cluster';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { checkInteger } from '../../base/option-checks.js';
-import { chooseLogger } from '../../io/nodejs/choose-logger.js';
-import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
-import { createOptionSources } from '../node-environment.js';
-import { type NodeOptions, resolveNodeOptions } from '../options/node-options.js';
-import { toProcessOptions } from './process-options.js';
-import type { ProcessReport } from './supervised-process.js';
-import { Supervisor } from './supervisor.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { checkInteger } from '../../base/option-checks.ts';
+import { chooseLogger } from '../../io/nodejs/choose-logger.ts';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
+import { createOptionSources } from '../node-environment.ts';
+import { type NodeOptions, resolveNodeOptions } from '../options/node-options.ts';
+import { toProcessOptions } from './process-options.ts';
+import type { ProcessReport } from './supervised-process.ts';
+import { Supervisor } from './supervisor.ts';
 
 /**
  * The parent process of `runProcesses`. It forks this program several times with `node:cluster`, and carries out the

@@ -1,13 +1,13 @@
-import { findAddress } from '../../base/address.js';
-import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base/errors.js';
-import type { ClusterNode } from '../cluster-node.js';
-import { createNodeIn } from '../create-node.js';
-import { createNodeEnvironment, createOptionSources } from '../node-environment.js';
-import { drain, wasDrained } from '../../host/operations-service/drain.js';
-import { type NodeOptions, resolveNodeOptions } from '../options/node-options.js';
-import { LocalConnections } from './local-connections.js';
-import { toProcessOptions } from './process-options.js';
-import { drainWaitMs } from './supervisor.js';
+import { findAddress } from '../../base/address.ts';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base/errors.ts';
+import type { ClusterNode } from '../cluster-node.ts';
+import { createNodeIn } from '../create-node.ts';
+import { createNodeEnvironment, createOptionSources } from '../node-environment.ts';
+import { drain, wasDrained } from '../../host/operations-service/drain.ts';
+import { type NodeOptions, resolveNodeOptions } from '../options/node-options.ts';
+import { LocalConnections } from './local-connections.ts';
+import { toProcessOptions } from './process-options.ts';
+import { drainWaitMs } from './supervisor.ts';
 
 /**
  * A message from a process to its supervisor, the parent process that has forked it. `address` means that its node has

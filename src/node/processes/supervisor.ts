@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
 
 /**
  * `drain`: move the node's work to the others, and stop once all replicas are complete. `stop`: shut down gracefully.

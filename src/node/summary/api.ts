@@ -1,5 +1,5 @@
-import type { SubscriptionStats } from '../../cluster/bus/api.js';
-import type { ProcessUsage } from '../../io/metrics/process-usage.js';
+import type { SubscriptionStats } from '../../cluster/bus/api.ts';
+import type { ProcessUsage } from '../../io/metrics/process-usage.ts';
 
 /**
  * Input of a node's built-in `stats` method that requests a `NodeSummary`. A node of an earlier release responds with

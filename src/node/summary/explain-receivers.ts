@@ -1,13 +1,13 @@
-import { ClusterError } from '../../base/errors.js';
-import { normalizeTopic } from '../../base/topic.js';
-import type { SimilarSubscription } from './api.js';
-import type { InvokeOptions } from '../../cluster/rpc/api.js';
-import { call } from '../../cluster/rpc/contract.js';
-import type { ExplainedGroup, Explanation } from '../../cluster/bus/explain.js';
-import { callEachNode } from '../../host/operations/call-nodes.js';
-import type { RequestNode } from '../../host/operations/operation-request.js';
-import { defineWire } from '../../host/operations/wire.js';
-import { type ExplainQuery, guestContract } from '../guests/guest-contract.js';
+import { ClusterError } from '../../base/errors.ts';
+import { normalizeTopic } from '../../base/topic.ts';
+import type { SimilarSubscription } from './api.ts';
+import type { InvokeOptions } from '../../cluster/rpc/api.ts';
+import { call } from '../../cluster/rpc/contract.ts';
+import type { ExplainedGroup, Explanation } from '../../cluster/bus/explain.ts';
+import { callEachNode } from '../../host/operations/call-nodes.ts';
+import type { RequestNode } from '../../host/operations/operation-request.ts';
+import { defineWire } from '../../host/operations/wire.ts';
+import { type ExplainQuery, guestContract } from '../guests/guest-contract.ts';
 
 /** What happens to an event at one subscription, or at a node that has none or does not respond. */
 export interface Receiver {

@@ -1,7 +1,7 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
-import { updateInTurns } from '../../io/metrics/metric-updates.js';
-import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import type { MetricLabels, Metrics } from '../../io/metrics/api.ts';
+import { updateInTurns } from '../../io/metrics/metric-updates.ts';
+import { ProcessMetrics } from '../../io/metrics/process-metrics.ts';
 
 /**
  * One node's contribution to the figures of the fleet: the headline numbers that the console shows for the whole

@@ -1,16 +1,16 @@
-import type { Explanation } from '../../cluster/bus/explain.js';
-import { packageVersion } from '../../base/version.js';
-import type { NodeTotals, SimilarSubscription, SubscriptionSummary, SummaryQuery } from './api.js';
-import type { RunningParts } from '../assemble.js';
-import type { NodeEnvironment } from '../../host/environment.js';
-import type { NodeStats } from '../../host/commands/guest-node.js';
-import { readConnections } from '../guests/node-stats.js';
-import { updateInTurns } from '../../io/metrics/metric-updates.js';
-import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
-import type { TopicMeter } from '../guests/topic-meter.js';
-import { compareWith } from './similar-subscriptions.js';
-import { TopRows } from './top-rows.js';
-import { visitInTurns } from '../../base/time/turns.js';
+import type { Explanation } from '../../cluster/bus/explain.ts';
+import { packageVersion } from '../../base/version.ts';
+import type { NodeTotals, SimilarSubscription, SubscriptionSummary, SummaryQuery } from './api.ts';
+import type { RunningParts } from '../assemble.ts';
+import type { NodeEnvironment } from '../../host/environment.ts';
+import type { NodeStats } from '../../host/commands/guest-node.ts';
+import { readConnections } from '../guests/node-stats.ts';
+import { updateInTurns } from '../../io/metrics/metric-updates.ts';
+import { ProcessMetrics } from '../../io/metrics/process-metrics.ts';
+import type { TopicMeter } from '../guests/topic-meter.ts';
+import { compareWith } from './similar-subscriptions.ts';
+import { TopRows } from './top-rows.ts';
+import { visitInTurns } from '../../base/time/turns.ts';
 
 /** The sources from which a node builds its responses to consoles. */
 export interface SummarySources {

@@ -1,4 +1,4 @@
-import type { SimilarSubscription, SubscriptionSummary } from './api.js';
+import type { SimilarSubscription, SubscriptionSummary } from './api.ts';
 
 /**
  * Returns a function that finds near misses for a topic. It returns the subscription with its `difference` if one small

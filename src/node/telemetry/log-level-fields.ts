@@ -1,8 +1,8 @@
-import type { Given } from '../../config/field.js';
-import { choice, duration, fields } from '../../config/kinds.js';
-import { logLevels, type LogLevel } from '../../base/logger.js';
-import type { MissingNode } from '../../host/operations/call-nodes.js';
-import { optional, required } from '../../host/operations/inputs.js';
+import type { Given } from '../../config/field.ts';
+import { choice, duration, fields } from '../../config/kinds.ts';
+import { logLevels, type LogLevel } from '../../base/logger.ts';
+import type { MissingNode } from '../../host/operations/call-nodes.ts';
+import { optional, required } from '../../host/operations/inputs.ts';
 
 /** Duration of a log level change. A change always expires, so that a forgotten `debug` does not fill a disk. */
 export const levelDuration = duration({ defaultValue: '15m', min: '1s', max: '24h' });

@@ -1,19 +1,19 @@
-import type { RpcApi } from '../../cluster/rpc/api.js';
-import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { read } from '../../config/read.js';
-import { ClusterError, errorText } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import { wiresOf } from '../../host/operations/wire.js';
-import { servedContract } from '../guests/guest-contract.js';
+import type { RpcApi } from '../../cluster/rpc/api.ts';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { read } from '../../config/read.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import { wiresOf } from '../../host/operations/wire.ts';
+import { servedContract } from '../guests/guest-contract.ts';
 import {
   type LevelChange,
   levelChangeFields,
   levelQueryFields,
   type NodeLevel,
   type NodeLevels,
-} from './log-level-fields.js';
-import { NodeLogger } from './node-logger.js';
+} from './log-level-fields.ts';
+import { NodeLogger } from './node-logger.ts';
 
 type LevelMethods = Pick<typeof servedContract.methods, 'logLevels' | 'setLogLevel' | 'ownLogLevel'>;
 

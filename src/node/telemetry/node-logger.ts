@@ -1,11 +1,11 @@
-import { isTelemetryTopic } from '../../cluster/bus/followers.js';
-import type { Clock } from '../../base/clock.js';
-import { isExpectedAtStop } from '../../base/expected-at-stop.js';
-import { StackLimit } from '../../base/handler-bugs.js';
-import type { LogFields, Logger } from '../../base/logger.js';
-import { fieldToString, RepeatLimitLogger } from '../../io/nodejs/repeat-limit-logger.js';
-import type { FollowFeed } from '../../host/follow-feed.js';
-import { findDevice, type NodeTracing } from './node-tracing.js';
+import { isTelemetryTopic } from '../../cluster/bus/followers.ts';
+import type { Clock } from '../../base/clock.ts';
+import { isExpectedAtStop } from '../../base/expected-at-stop.ts';
+import { StackLimit } from '../../base/handler-bugs.ts';
+import type { LogFields, Logger } from '../../base/logger.ts';
+import { fieldToString, RepeatLimitLogger } from '../../io/nodejs/repeat-limit-logger.ts';
+import type { FollowFeed } from '../../host/follow-feed.ts';
+import { findDevice, type NodeTracing } from './node-tracing.ts';
 
 /**
  * The logger of a node, which wraps the built-in logger or that of the application. It adds node, trace and device to

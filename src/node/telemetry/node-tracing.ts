@@ -1,21 +1,21 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { isTelemetryTopic } from '../../cluster/bus/followers.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, errorText, isError, readField } from '../../base/errors.js';
-import { headersBytesMax, headersMax } from '../../base/limits.js';
-import type { Random } from '../../base/random.js';
-import { utf8Length } from '../../base/text.js';
-import { WindowLimit } from '../../base/time/rate-limit.js';
-import { segmentToText } from '../../base/topic.js';
+import { isTelemetryTopic } from '../../cluster/bus/followers.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, errorText, isError, readField } from '../../base/errors.ts';
+import { headersBytesMax, headersMax } from '../../base/limits.ts';
+import type { Random } from '../../base/random.ts';
+import { utf8Length } from '../../base/text.ts';
+import { WindowLimit } from '../../base/time/rate-limit.ts';
+import { segmentToText } from '../../base/topic.ts';
 import {
   type SpanAttributes,
   type TracedWork,
   type TraceSpan,
   traceTopicHeader,
   type Tracing,
-} from '../../io/metrics/tracing.js';
-import type { FollowFeed } from '../../host/follow-feed.js';
-import type { SdkSpan, SdkSpans, SpanIds } from './sdk-spans.js';
+} from '../../io/metrics/tracing.ts';
+import type { FollowFeed } from '../../host/follow-feed.ts';
+import type { SdkSpan, SdkSpans, SpanIds } from './sdk-spans.ts';
 
 export interface TracingDeps {
   readonly node: string;

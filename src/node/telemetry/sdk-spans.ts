@@ -1,7 +1,7 @@
 import type { Context, Span } from '@opentelemetry/api';
-import { loadTraceApi } from '../../cluster/rpc/trace-api.js';
-import { packageVersion } from '../../base/version.js';
-import type { SpanAttributes, TracedWork } from '../../io/metrics/tracing.js';
+import { loadTraceApi } from '../../cluster/rpc/trace-api.ts';
+import { packageVersion } from '../../base/version.ts';
+import type { SpanAttributes, TracedWork } from '../../io/metrics/tracing.ts';
 
 /** The identity of a span, in hexadecimal digits. */
 export interface SpanIds {

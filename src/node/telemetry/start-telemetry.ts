@@ -1,14 +1,14 @@
-import type { ClusterBus } from '../../cluster/bus/cluster/create-cluster-bus.js';
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import { FollowFeed } from '../../host/follow-feed.js';
-import { NodeLogger } from './node-logger.js';
-import { NodeTracing } from './node-tracing.js';
-import { SdkSpans } from './sdk-spans.js';
-import type { Resolved } from '../../config/field.js';
-import type { telemetryFields } from './telemetry-options.js';
+import type { ClusterBus } from '../../cluster/bus/cluster/create-cluster-bus.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import { FollowFeed } from '../../host/follow-feed.ts';
+import { NodeLogger } from './node-logger.ts';
+import { NodeTracing } from './node-tracing.ts';
+import { SdkSpans } from './sdk-spans.ts';
+import type { Resolved } from '../../config/field.ts';
+import type { telemetryFields } from './telemetry-options.ts';
 
 const spansPerSecondMax = 2000;
 const linesPerSecondMax = 200;

@@ -1,5 +1,5 @@
-import type { Given } from '../../config/field.js';
-import { boolean, fields } from '../../config/kinds.js';
+import type { Given } from '../../config/field.ts';
+import { boolean, fields } from '../../config/kinds.ts';
 
 /** The option `telemetry` of a node. */
 export const telemetryFields = fields(

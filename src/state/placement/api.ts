@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../base/cancel.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
 
 /**
  * Placement spreads small state over the cluster, such as keyed objects, MQTT sessions and the state of rules. It

@@ -2,8 +2,8 @@
  * How the owner of a key sees a `Placement.call`, whether the caller is on the same node (`KeyCall`) or on another one
  * (`RemoteCall`).
  */
-import type { MonotonicMs } from '../../base/clock.js';
-import type { ClusterError } from '../../base/errors.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { ClusterError } from '../../base/errors.ts';
 
 /** Identifies a call that its caller may resend, so that the owner applies its change only once. */
 export interface CallId {

@@ -4,12 +4,12 @@
  *
  * A *series* is the ordered calls to one key that a caller has in flight together. A later series has a higher number.
  */
-import { emptyBytes } from '../../base/bytes.js';
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { type ErrorOrigin, writeErrorBody } from '../../base/error-body.js';
-import { ClusterError } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import { type ErrorOrigin, writeErrorBody } from '../../base/error-body.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.ts';
 import {
   type IncomingStream,
   type Link,
@@ -17,11 +17,11 @@ import {
   type Stream,
   streamErrorCodes,
   type StreamSink,
-} from '../../cluster/link/api.js';
-import { findMissingMethod } from './api/missing-method.js';
-import type { ArrivedCall, CallId } from './arrived-call.js';
-import { streamFailureToError, findSizeError, isRefusal } from './call-errors.js';
-import { type CallHead, callId, readCallHead, readOwner, takeData, writeCallHead, writeOwner } from './call-wire.js';
+} from '../../cluster/link/api.ts';
+import { findMissingMethod } from './api/missing-method.ts';
+import type { ArrivedCall, CallId } from './arrived-call.ts';
+import { streamFailureToError, findSizeError, isRefusal } from './call-errors.ts';
+import { type CallHead, callId, readCallHead, readOwner, takeData, writeCallHead, writeOwner } from './call-wire.ts';
 
 export interface ArrivingCallsDeps {
   readonly clock: Clock;

@@ -2,9 +2,9 @@
  * Error handling that both ends of a `Placement.call` share. An error's `ran` says whether the handler on the key's
  * owner may have started, which decides whether the call can be resent safely.
  */
-import { readErrorBody } from '../../base/error-body.js';
-import { ClusterError } from '../../base/errors.js';
-import { type Link, streamErrorCodes, type StreamFault } from '../../cluster/link/api.js';
+import { readErrorBody } from '../../base/error-body.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { type Link, streamErrorCodes, type StreamFault } from '../../cluster/link/api.ts';
 
 /** Converts the failure of a call's stream to an error. Its `ran` is false if the handler certainly did not run. */
 export function streamFailureToError(failure: StreamFault, node: string): ClusterError {

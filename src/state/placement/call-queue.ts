@@ -1,4 +1,4 @@
-import { emptySlots } from '../../base/collections/empty-slots.js';
+import { emptySlots } from '../../base/collections/empty-slots.ts';
 
 /** A call as its queue sees it. */
 export interface QueuedCall {

@@ -7,14 +7,14 @@
  *     response metadata   none: the data is the response
  *                         or text owner: the call did not run and belongs to that node; empty if it is unknown
  */
-import { BytePool } from '../../base/byte-pool.js';
-import { ByteReader } from '../../base/bytes.js';
-import type { NodeId } from '../../base/ids.js';
-import { nodeNameBytesMax } from '../../base/limits.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import { RepeatedStringReader } from '../../base/repeated-string-reader.js';
-import { keyBytesMax, roleNameBytesMax } from './machine/placement-wire.js';
-import type { CallId } from './arrived-call.js';
+import { BytePool } from '../../base/byte-pool.ts';
+import { ByteReader } from '../../base/bytes.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { nodeNameBytesMax } from '../../base/limits.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import { RepeatedStringReader } from '../../base/repeated-string-reader.ts';
+import { keyBytesMax, roleNameBytesMax } from './machine/placement-wire.ts';
+import type { CallId } from './arrived-call.ts';
 
 /** The request metadata that accompanies the body of a call. */
 export interface CallHead {

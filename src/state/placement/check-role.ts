@@ -1,10 +1,10 @@
-import { ClusterError } from '../../base/errors.js';
-import { checkFunction, checkInteger, optionError } from '../../base/option-checks.js';
-import { isWellFormed, utf8Length } from '../../base/text.js';
-import { roleNameBytesMax } from './machine/placement-wire.js';
-import type { PlacementRole } from './api.js';
-import { internalKeyPrefix } from './stored-responses.js';
-import { isValidSlotCount, slotsMax } from './placement-rows.js';
+import { ClusterError } from '../../base/errors.ts';
+import { checkFunction, checkInteger, optionError } from '../../base/option-checks.ts';
+import { isWellFormed, utf8Length } from '../../base/text.ts';
+import { roleNameBytesMax } from './machine/placement-wire.ts';
+import type { PlacementRole } from './api.ts';
+import { internalKeyPrefix } from './stored-responses.ts';
+import { isValidSlotCount, slotsMax } from './placement-rows.ts';
 
 /**
  * Validates what a module passes to `Placement.join`: the definition of a role, which is one kind of keys, such as the

@@ -6,7 +6,7 @@
  * An *epoch* identifies one start of a node: `epoch` is the owner's, and `epochs` are those of the replicas when they
  * were listed. `leased` means that the owner serves only while it has a lease from each replica.
  */
-import type { SlotClaim } from './machine/strict-ledger.js';
+import type { SlotClaim } from './machine/strict-ledger.ts';
 
 /** The registry path below which all strict roles have their keys. */
 export const claimsPath = '/placement';

@@ -1,7 +1,7 @@
-import { after, type Clock, type MonotonicMs, setSharedTimer } from '../../base/clock.js';
-import type { CancelToken } from '../../base/cancel.js';
-import { atGrid, nextOnGrid } from '../../base/time/grid.js';
-import type { CpuMeasurement } from './machine/degradation.js';
+import { after, type Clock, type MonotonicMs, setSharedTimer } from '../../base/clock.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import { atGrid, nextOnGrid } from '../../base/time/grid.ts';
+import type { CpuMeasurement } from './machine/degradation.ts';
 
 /** Interval of the samples while nothing is wrong. They share the wake-ups of an idle node, and so cost none. */
 const sampleMs = 500;

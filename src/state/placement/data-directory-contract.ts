@@ -3,7 +3,7 @@
  * after a restore from a backup. A *role* is one kind of keys, a *slot* is a group of its keys with one owner, and a
  * *term* is one period of that ownership.
  */
-import { call, defineService } from '../../cluster/rpc/contract.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
 
 /** The newest change of a slot: the counter of the term in which it was made, and its number within that term. */
 export type SlotEnd = readonly [counter: number, last: number];

@@ -1,22 +1,22 @@
-import { ClusterError } from '../../base/errors.js';
-import { replicationFactorOf } from '../../host/replication-factor.js';
-import { defineFeature, type Feature } from '../../host/feature.js';
-import type { HostNode } from '../../host/host-node.js';
-import { hostOf } from '../../host/host-of.js';
-import type { HostParts } from '../../host/host-parts.js';
-import { registry } from '../registry/feature.js';
-import { sinks } from '../sinks/feature.js';
-import type { Placement } from './api.js';
-import { hasStoredRole } from './api/stored-roles.js';
-import { dataDirectoryContract } from './data-directory-contract.js';
-import type { PlacementHostOptions, RunningPlacement } from './start.js';
+import { ClusterError } from '../../base/errors.ts';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
+import { defineFeature, type Feature } from '../../host/feature.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { hostOf } from '../../host/host-of.ts';
+import type { HostParts } from '../../host/host-parts.ts';
+import { registry } from '../registry/feature.ts';
+import { sinks } from '../sinks/feature.ts';
+import type { Placement } from './api.ts';
+import { hasStoredRole } from './api/stored-roles.ts';
+import { dataDirectoryContract } from './data-directory-contract.ts';
+import type { PlacementHostOptions, RunningPlacement } from './start.ts';
 
 /** The placement feature, which gives each key an owner and followers. */
 export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions> = defineFeature({
   name: 'placement',
   uses: [registry, sinks],
   startsWhileDraining: true,
-  load: () => import('./start.js'),
+  load: () => import('./start.ts'),
   onJoined: async (host) => {
     const state = host.storage?.state;
     if (state === undefined) return;

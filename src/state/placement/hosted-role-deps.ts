@@ -1,17 +1,17 @@
-import type { ZoneOf } from '../../host/zones.js';
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { SharedTable } from '../../cluster/table/api.js';
-import type { NodeHealth } from '../../host/node-health.js';
-import type { ReplicationFactor } from '../../host/replication-factor.js';
-import type { Registry } from '../registry/api.js';
-import type { StateStore } from '../../io/storage/state-store.js';
-import type { RoleView } from './role-view.js';
-import type { PlacementRole } from './api.js';
-import type { DegradedNodes } from './api/degraded-nodes.js';
-import type { PlacementMachine } from './machine/placement-machine.js';
-import type { PlacementEvent } from './machine/role-context.js';
-import type { MemberDataDirectories } from './role-outsiders.js';
+import type { ZoneOf } from '../../host/zones.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { ReplicationFactor } from '../../host/replication-factor.ts';
+import type { Registry } from '../registry/api.ts';
+import type { StateStore } from '../../io/storage/state-store.ts';
+import type { RoleView } from './role-view.ts';
+import type { PlacementRole } from './api.ts';
+import type { DegradedNodes } from './api/degraded-nodes.ts';
+import type { PlacementMachine } from './machine/placement-machine.ts';
+import type { PlacementEvent } from './machine/role-context.ts';
+import type { MemberDataDirectories } from './role-outsiders.ts';
 
 /**
  * What `NodePlacement` gives to a `HostedRole`, the driver of one role on this node. A role is one kind of keys, such

@@ -1,17 +1,17 @@
-import type { CancelToken } from '../../base/cancel.js';
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import type { WheelEntry } from '../../base/time/timer-wheel.js';
-import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/api.js';
-import type { KeyCall as KeyCallRequest } from './api.js';
-import { findMissingMethod } from './api/missing-method.js';
-import type { ArrivedCall, CallId } from './arrived-call.js';
-import { streamFailureToError, findSizeError, isRefusal } from './call-errors.js';
-import type { CallQueue, QueuedCall } from './call-queue.js';
-import { callId, readOwner, writeCallHead, takeData } from './call-wire.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import type { WheelEntry } from '../../base/time/timer-wheel.ts';
+import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/api.ts';
+import type { KeyCall as KeyCallRequest } from './api.ts';
+import { findMissingMethod } from './api/missing-method.ts';
+import type { ArrivedCall, CallId } from './arrived-call.ts';
+import { streamFailureToError, findSizeError, isRefusal } from './call-errors.ts';
+import type { CallQueue, QueuedCall } from './call-queue.ts';
+import { callId, readOwner, writeCallHead, takeData } from './call-wire.ts';
 
 /**
  * Where to send a call: to this node (`here`), over a link, or nowhere yet (`wait`). `no-role` means that no node has

@@ -1,16 +1,16 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import { TimerWheel } from '../../base/time/timer-wheel.js';
-import { keyToSlot } from './machine/key-slot.js';
-import { unthrottledSlotsMax } from './machine/slot-throttle.js';
-import type { Link, Links } from '../../cluster/link/api.js';
-import type { SharedTable } from '../../cluster/table/api.js';
-import type { KeyCall as KeyCallRequest } from './api.js';
-import { CallQueue, CallQueues } from './call-queue.js';
-import { type CallTarget, KeyCall, type KeyCallContext } from './key-call.js';
-import { listsMethod, methodsKey, slotsMax } from './placement-rows.js';
-import type { HostedRole } from './hosted-role.js';
-import type { RoleView } from './role-view.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { TimerWheel } from '../../base/time/timer-wheel.ts';
+import { keyToSlot } from './machine/key-slot.ts';
+import { unthrottledSlotsMax } from './machine/slot-throttle.ts';
+import type { Link, Links } from '../../cluster/link/api.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
+import type { KeyCall as KeyCallRequest } from './api.ts';
+import { CallQueue, CallQueues } from './call-queue.ts';
+import { type CallTarget, KeyCall, type KeyCallContext } from './key-call.ts';
+import { listsMethod, methodsKey, slotsMax } from './placement-rows.ts';
+import type { HostedRole } from './hosted-role.ts';
+import type { RoleView } from './role-view.ts';
 
 export interface KeyCallerDeps {
   readonly self: NodeId;

@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.js';
-import type { SlotState } from './machine/slot-state.js';
-import type { SharedTable } from '../../cluster/table/api.js';
+import type { Clock } from '../../base/clock.ts';
+import type { SlotState } from './machine/slot-state.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
 import {
   methodsKey,
   ownedKey,
@@ -12,7 +12,7 @@ import {
   writeCounters,
   writeMethods,
   writeRoleRow,
-} from './placement-rows.js';
+} from './placement-rows.ts';
 
 /**
  * Publishes this node's state in one role (one kind of keys) in the shared table `placement`, from which the other

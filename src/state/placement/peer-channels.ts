@@ -1,11 +1,11 @@
-import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
-import { after, type Clock } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import { nodeNameBytesMax } from '../../base/limits.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import type { NodeMessage, SlotMessage } from './machine/placement-messages.js';
-import { placementWireVersion, writeNodeMessage, writeRole, writeSlotMessage } from './machine/placement-wire.js';
-import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.ts';
+import { after, type Clock } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { nodeNameBytesMax } from '../../base/limits.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import type { NodeMessage, SlotMessage } from './machine/placement-messages.ts';
+import { placementWireVersion, writeNodeMessage, writeRole, writeSlotMessage } from './machine/placement-wire.ts';
+import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.ts';
 import {
   type IncomingStream,
   type Link,
@@ -13,7 +13,7 @@ import {
   type Stream,
   streamErrorCodes,
   type StreamSink,
-} from '../../cluster/link/api.js';
+} from '../../cluster/link/api.ts';
 
 export interface PeerChannelsDeps {
   readonly links: Links;

@@ -2,7 +2,7 @@
  * Placement gives each key an owner node, and followers that replicate it. Keys move in groups called slots, and the
  * label `role` names a kind of keys, such as the objects of one type.
  */
-import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of placement. */
 export const placementMetrics = {

@@ -19,9 +19,9 @@
  * Earlier releases neither write nor read `degraded`, `sync`, `successor` and `methods`. Version 0.3.0 does not know
  * `cpu`, and ignores the value of `degraded`.
  */
-import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
-import { hashText } from '../../base/hash.js';
-import { type Standing, standings } from './machine/record-union.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.ts';
+import { hashText } from '../../base/hash.ts';
+import { type Standing, standings } from './machine/record-union.ts';
 
 /** The row that is present while a node is degraded, see `DegradedNodes`. */
 export const degradedRow = 'degraded';

@@ -1,9 +1,9 @@
-import type { MonotonicMs } from '../../base/clock.js';
-import type { NodeId } from '../../base/ids.js';
-import type { Links } from '../../cluster/link/api.js';
-import type { Membership } from '../../cluster/membership/api.js';
-import type { SharedTable } from '../../cluster/table/api.js';
-import { nodeRowKey, placementCapability, takesPart } from '../../host/placement-node-row.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Links } from '../../cluster/link/api.ts';
+import type { Membership } from '../../cluster/membership/api.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
+import { nodeRowKey, placementCapability, takesPart } from '../../host/placement-node-row.ts';
 
 export interface PresentNodesDeps {
   readonly membership: Membership;

@@ -1,15 +1,15 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { expectedAtStop } from '../../base/expected-at-stop.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { isStartWait } from '../../base/time/start-grace.js';
-import { sleep } from '../../base/time/waiting.js';
-import { sessionGapMsMax } from './machine/session-gap.js';
-import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './machine/strict-ledger.js';
-import { watchLostNodes } from '../registry/api/lost-nodes.js';
-import type { RegistryChange } from '../registry/api/registry-backend.js';
-import type { Registry, RegistryEvent, RegistrySession } from '../registry/api.js';
-import { claimsPath, claimToJson, jsonToClaim } from './claim-json.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { expectedAtStop } from '../../base/expected-at-stop.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { isStartWait } from '../../base/time/start-grace.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { sessionGapMsMax } from './machine/session-gap.ts';
+import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './machine/strict-ledger.ts';
+import { watchLostNodes } from '../registry/api/lost-nodes.ts';
+import type { RegistryChange } from '../registry/api/registry-backend.ts';
+import type { Registry, RegistryEvent, RegistrySession } from '../registry/api.ts';
+import { claimsPath, claimToJson, jsonToClaim } from './claim-json.ts';
 
 export interface RegistryLedgerDeps {
   readonly registry: Registry;

@@ -1,9 +1,9 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { RoleMachine } from './machine/role-machine.js';
-import { ResponsesChange, responsesKey, ResponseSweeper } from './stored-responses.js';
-import type { ArrivedCall, CallId } from './arrived-call.js';
-import type { SlotChanges } from './slot-changes.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { RoleMachine } from './machine/role-machine.ts';
+import { ResponsesChange, responsesKey, ResponseSweeper } from './stored-responses.ts';
+import type { ArrivedCall, CallId } from './arrived-call.ts';
+import type { SlotChanges } from './slot-changes.ts';
 
 /**
  * Deduplicates repeatable calls on the node that owns their key. A caller resends such a call if its response was lost,

@@ -1,8 +1,8 @@
-import { sameBytes } from '../../base/bytes.js';
-import type { Logger } from '../../base/logger.js';
-import type { PlacementRole, RecordSide } from './api.js';
-import { mergeResponses, internalKeyPrefix } from './stored-responses.js';
-import { checkValue } from './slot-changes.js';
+import { sameBytes } from '../../base/bytes.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { PlacementRole, RecordSide } from './api.ts';
+import { mergeResponses, internalKeyPrefix } from './stored-responses.ts';
+import { checkValue } from './slot-changes.ts';
 
 /**
  * Calls the callbacks that a user of placement has defined in its `PlacementRole`: `loaded` and `released` when this

@@ -1,7 +1,7 @@
-import type { NodeHealth } from '../../host/node-health.js';
-import type { RoleInfo } from './api.js';
-import { claimsPath } from './claim-json.js';
-import type { RoleContext } from './machine/role-context.js';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { RoleInfo } from './api.ts';
+import { claimsPath } from './claim-json.ts';
+import type { RoleContext } from './machine/role-context.ts';
 
 /**
  * Raises and clears the warnings that `scalebus status` shows for one role of placement: keys that are unavailable,

@@ -1,7 +1,7 @@
-import type { MonotonicMs } from '../../base/clock.js';
-import type { RoleRow } from './placement-rows.js';
-import { RegistryLedger, type RegistryLedgerDeps } from './registry-ledger.js';
-import type { RoleView } from './role-view.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { RoleRow } from './placement-rows.ts';
+import { RegistryLedger, type RegistryLedgerDeps } from './registry-ledger.ts';
+import type { RoleView } from './role-view.ts';
 
 export interface RoleModeDeps {
   readonly view: RoleView;

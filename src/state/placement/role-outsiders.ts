@@ -1,7 +1,7 @@
-import type { MonotonicMs } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { SlotEnd } from './data-directory-contract.js';
-import type { NewestChangeByOutsider, Outsiders } from './machine/outsiders.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { SlotEnd } from './data-directory-contract.ts';
+import type { NewestChangeByOutsider, Outsiders } from './machine/outsiders.ts';
 
 /** Queries the data directories of the other members. */
 export interface MemberDataDirectories {

@@ -1,11 +1,11 @@
-import type { MonotonicMs } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
-import { isFullyReplicated } from './machine/confirmations.js';
-import { noHistory } from './machine/history.js';
-import type { RoleContext } from './machine/role-context.js';
-import type { RolePhase } from './placement-rows.js';
-import type { RoleView } from './role-view.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
+import { isFullyReplicated } from './machine/confirmations.ts';
+import { noHistory } from './machine/history.ts';
+import type { RoleContext } from './machine/role-context.ts';
+import type { RolePhase } from './placement-rows.ts';
+import type { RoleView } from './role-view.ts';
 
 /**
  * Decides when a node that has joined a role (one kind of keys) is given slots (groups of those keys), and which nodes

@@ -1,7 +1,7 @@
-import type { ReplicationFactor } from '../../host/replication-factor.js';
-import type { PlacementRole } from './api.js';
-import type { RoleSettings } from './machine/role-context.js';
-import type { RoleView } from './role-view.js';
+import type { ReplicationFactor } from '../../host/replication-factor.ts';
+import type { PlacementRole } from './api.ts';
+import type { RoleSettings } from './machine/role-context.ts';
+import type { RoleView } from './role-view.ts';
 
 /**
  * Computes the replication settings in effect for a placement *role*, which is one kind of keys. They follow from the

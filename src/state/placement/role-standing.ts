@@ -1,6 +1,6 @@
-import type { MonotonicMs } from '../../base/clock.js';
-import type { Standing } from './machine/record-union.js';
-import type { RoleRow } from './placement-rows.js';
+import type { MonotonicMs } from '../../base/clock.ts';
+import type { Standing } from './machine/record-union.ts';
+import type { RoleRow } from './placement-rows.ts';
 
 /**
  * Determines this node's *standing*: whether it sees a `majority` or a `minority` of the nodes that share a role (one

@@ -1,8 +1,8 @@
-import type { NodeId } from '../../base/ids.js';
-import { OwnerDirectory } from './machine/owner-directory.js';
-import { Ranking } from './machine/ranking.js';
-import type { SharedTable } from '../../cluster/table/api.js';
-import { ownedKey, readCounters, readRoleRow, roleKey, type RoleRow, slotsPerRow } from './placement-rows.js';
+import type { NodeId } from '../../base/ids.ts';
+import { OwnerDirectory } from './machine/owner-directory.ts';
+import { Ranking } from './machine/ranking.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
+import { ownedKey, readCounters, readRoleRow, roleKey, type RoleRow, slotsPerRow } from './placement-rows.ts';
 
 /**
  * This node's view of one role, built from the other nodes' rows in the shared table `placement`: who has joined it,

@@ -1,9 +1,9 @@
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { atGrid } from '../../base/time/grid.js';
-import type { SinkDirectory, SinkRole } from '../sinks/api.js';
-import type { PlacedRole } from './api.js';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { atGrid } from '../../base/time/grid.ts';
+import type { SinkDirectory, SinkRole } from '../sinks/api.ts';
+import type { PlacedRole } from './api.ts';
 
 export interface SinkReplicasDeps {
   readonly self: string;

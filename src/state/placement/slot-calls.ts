@@ -1,13 +1,13 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { isThenable } from '../../base/thenable.js';
-import { TurnBudget } from '../../base/time/turn-budget.js';
-import type { RoleMachine } from './machine/role-machine.js';
-import type { SlotState } from './machine/slot-state.js';
-import type { CallResult, PlacementRole } from './api.js';
-import type { ArrivedCall } from './arrived-call.js';
-import { RepeatedCalls } from './repeated-calls.js';
-import type { SlotChanges } from './slot-changes.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { isThenable } from '../../base/thenable.ts';
+import { TurnBudget } from '../../base/time/turn-budget.ts';
+import type { RoleMachine } from './machine/role-machine.ts';
+import type { SlotState } from './machine/slot-state.ts';
+import type { CallResult, PlacementRole } from './api.ts';
+import type { ArrivedCall } from './arrived-call.ts';
+import { RepeatedCalls } from './repeated-calls.ts';
+import type { SlotChanges } from './slot-changes.ts';
 
 export interface SlotCallsDeps {
   readonly role: () => PlacementRole;

@@ -1,10 +1,10 @@
-import type { Clock, MonotonicMs } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { KeyChange } from './machine/placement-messages.js';
-import { valueBytesMax } from './machine/placement-wire.js';
-import type { RoleMachine } from './machine/role-machine.js';
-import type { RecordChange } from './api.js';
-import { checkKey } from './check-role.js';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { KeyChange } from './machine/placement-messages.ts';
+import { valueBytesMax } from './machine/placement-wire.ts';
+import type { RoleMachine } from './machine/role-machine.ts';
+import type { RecordChange } from './api.ts';
+import { checkKey } from './check-role.ts';
 
 /**
  * Called with the number of replicas when changes are confirmed, or with `undefined` if the slot was lost first. If a

@@ -2,11 +2,11 @@
  * Statistics and iteration over the slots of one role, for `HostedRole`. A role is one kind of keys, and a slot is a
  * group of its keys with one owner node.
  */
-import { internalKeyPrefix } from './stored-responses.js';
-import type { RecordTest, RoleInfo } from './api.js';
-import { isFullyReplicated } from './machine/confirmations.js';
-import type { RoleContext } from './machine/role-context.js';
-import type { SlotState } from './machine/slot-state.js';
+import { internalKeyPrefix } from './stored-responses.ts';
+import type { RecordTest, RoleInfo } from './api.ts';
+import { isFullyReplicated } from './machine/confirmations.ts';
+import type { RoleContext } from './machine/role-context.ts';
+import type { SlotState } from './machine/slot-state.ts';
 
 /** The part of `RoleInfo` that is cheap enough for metrics. */
 export type SlotCounts = Omit<RoleInfo, 'records' | 'kept' | 'waiting'>;

@@ -3,22 +3,22 @@
  * replicas. A *role* is one kind of keys, such as the objects of one type, and a *slot* is a group of them that moves
  * between nodes as a whole.
  */
-import { NodePlacement, type NodePlacementDeps } from './node-placement.js';
-import type { Placement } from './api.js';
-import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
-import { healthOf } from '../../host/node-health.js';
-import { replicationFactorOf } from '../../host/replication-factor.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { findStoringMembers } from '../../host/member-traits.js';
-import { registry } from '../registry/feature.js';
-import { nodeSinksOf } from '../sinks/api/durable-publisher-of.js';
-import { degradedNodesOf } from './api/degraded-nodes.js';
-import { hasStoredRole } from './api/stored-roles.js';
-import { SinkReplicas } from './sink-replicas.js';
-import { dataDirectoryContract, type SlotEnd } from './data-directory-contract.js';
-import { readSlotEnds } from './stored/read-slot-ends.js';
-import { placementMetrics } from './placement-metrics.js';
-import { retainedRecordsOf } from './api/retained-records.js';
+import { NodePlacement, type NodePlacementDeps } from './node-placement.ts';
+import type { Placement } from './api.ts';
+import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.ts';
+import { healthOf } from '../../host/node-health.ts';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { findStoringMembers } from '../../host/member-traits.ts';
+import { registry } from '../registry/feature.ts';
+import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
+import { degradedNodesOf } from './api/degraded-nodes.ts';
+import { hasStoredRole } from './api/stored-roles.ts';
+import { SinkReplicas } from './sink-replicas.ts';
+import { dataDirectoryContract, type SlotEnd } from './data-directory-contract.ts';
+import { readSlotEnds } from './stored/read-slot-ends.ts';
+import { placementMetrics } from './placement-metrics.ts';
+import { retainedRecordsOf } from './api/retained-records.ts';
 
 /** The options of the node that placement reads. */
 export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'>;

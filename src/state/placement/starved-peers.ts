@@ -1,8 +1,8 @@
-import type { Clock } from '../../base/clock.js';
-import { BoundedMap } from '../../base/collections/bounded-map.js';
-import type { Membership } from '../../cluster/membership/api.js';
-import type { SharedTable, TableChange } from '../../cluster/table/api.js';
-import { degradedRow, findStarvation, type Starvation } from './placement-rows.js';
+import type { Clock } from '../../base/clock.ts';
+import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import type { Membership } from '../../cluster/membership/api.ts';
+import type { SharedTable, TableChange } from '../../cluster/table/api.ts';
+import { degradedRow, findStarvation, type Starvation } from './placement-rows.ts';
 
 /**
  * How long a starved node is still listed without news from it. One that hardly runs at all is removed from the

@@ -5,14 +5,14 @@
  *
  *     responses   for each, the oldest first: text caller, varint number, varint expiry as wall time, block response
  */
-import { BytePool } from '../../base/byte-pool.js';
-import { ByteReader } from '../../base/bytes.js';
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { cautiousMs } from '../../base/time/cautious-time.js';
-import { valueBytesMax } from './machine/placement-wire.js';
-import type { RoleMachine } from './machine/role-machine.js';
-import type { RecordChange, RecordSide } from './api.js';
-import type { CallId } from './arrived-call.js';
+import { BytePool } from '../../base/byte-pool.ts';
+import { ByteReader } from '../../base/bytes.ts';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import { cautiousMs } from '../../base/time/cautious-time.ts';
+import { valueBytesMax } from './machine/placement-wire.ts';
+import type { RoleMachine } from './machine/role-machine.ts';
+import type { RecordChange, RecordSide } from './api.ts';
+import type { CallId } from './arrived-call.ts';
 
 /** Keys that begin with this character are reserved for placement itself. */
 export const internalKeyPrefix = '\u0000';

@@ -6,9 +6,9 @@ import type {
   RegistryCondition,
   RegistryEntry,
   RegistryListing,
-} from './api/registry-backend.js';
-import type { ProcessFacts } from '../../base/process-info.js';
-import type { Duration } from '../../config/units.js';
+} from './api/registry-backend.ts';
+import type { ProcessFacts } from '../../base/process-info.ts';
+import type { Duration } from '../../config/units.ts';
 
 /**
  * The state of the connection to the registry. `connecting`: no session yet. `suspended`: the registry does not

@@ -1,13 +1,13 @@
-import { defineFeature, type Feature } from '../../host/feature.js';
-import { awaitFirstSession } from './first-session.js';
-import { NodeRegistry, type RegistryHostOptions, type RunningRegistry } from './node-registry.js';
+import { defineFeature, type Feature } from '../../host/feature.ts';
+import { awaitFirstSession } from './first-session.ts';
+import { NodeRegistry, type RegistryHostOptions, type RunningRegistry } from './node-registry.ts';
 
 /** Keys that all nodes agree on, with locks, elections and a service directory. */
 export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOptions> = defineFeature({
   name: 'registry',
   stops: 'last',
-  load: () => import('./start.js'),
-  operations: () => import('./operations.js'),
+  load: () => import('./start.ts'),
+  operations: () => import('./operations.ts'),
   api: (host) =>
     new NodeRegistry(
       () => host.use(registry),

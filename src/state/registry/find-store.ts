@@ -1,8 +1,8 @@
-import type { Resolved } from '../../config/field.js';
-import { ClusterError } from '../../base/errors.js';
-import type { RegistryProvider } from './api/registry-backend.js';
-import { type storeFields, storeTypes } from './store-options.js';
-import type { Certificates } from '../../io/tls/tls-options.js';
+import type { Resolved } from '../../config/field.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { RegistryProvider } from './api/registry-backend.ts';
+import { type storeFields, storeTypes } from './store-options.ts';
+import type { Certificates } from '../../io/tls/tls-options.ts';
 
 /**
  * Selects the external store that holds the registry (etcd, ZooKeeper, MySQL or PostgreSQL) from the node's options.
@@ -22,7 +22,7 @@ export function findStore(options: Resolved<typeof storeFields>): RegistryProvid
     return {
       connect: async (context) => {
         await checkFiles(database.tls);
-        return (await import('./external/sql/sql-backend.js')).connectSql(context, type, database);
+        return (await import('./external/sql/sql-backend.ts')).connectSql(context, type, database);
       },
     };
   }
@@ -32,15 +32,15 @@ export function findStore(options: Resolved<typeof storeFields>): RegistryProvid
     connect: async (context) => {
       await checkFiles(servers.tls);
       return type === 'etcd'
-        ? new (await import('./external/etcd/etcd-backend.js')).EtcdBackend(context, servers)
-        : new (await import('./external/zookeeper/zookeeper-backend.js')).ZookeeperBackend(context, servers);
+        ? new (await import('./external/etcd/etcd-backend.ts')).EtcdBackend(context, servers)
+        : new (await import('./external/zookeeper/zookeeper-backend.ts')).ZookeeperBackend(context, servers);
     },
   };
 }
 
 /** Reads the TLS files before connecting, so that a wrong path is not reported as an unreachable store. */
 async function checkFiles(tls: Certificates | undefined): Promise<void> {
-  if (tls !== undefined) await (await import('../../io/tls/certificates.js')).readCertificates(tls);
+  if (tls !== undefined) await (await import('../../io/tls/certificates.ts')).readCertificates(tls);
 }
 
 function missingOptionError(option: string, expected: string): ClusterError {

@@ -1,10 +1,10 @@
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { retryWhile } from '../../base/time/retry.js';
-import type { Registry } from './api.js';
-import type { ResolvedRegistryOptions } from './options.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { retryWhile } from '../../base/time/retry.ts';
+import type { Registry } from './api.ts';
+import type { ResolvedRegistryOptions } from './options.ts';
 
 const retryMs = 250;
 

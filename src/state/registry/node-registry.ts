@@ -1,19 +1,19 @@
 import type { Observable } from 'rxjs';
 import { defer } from 'rxjs/internal/observable/defer';
 import { mergeMap } from 'rxjs/internal/operators/mergeMap';
-import { inSubscriberContext } from '../../cluster/rpc/emit-in.js';
-import { onAbort } from '../../base/abort-listener.js';
-import { emptyBytes } from '../../base/bytes.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
-import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.js';
-import type { SharedTable } from '../../cluster/table/api.js';
-import type { Registry, RegistryState } from './api.js';
-import type { UserLocks } from './client/user-locks.js';
-import type { VoterStatus } from './machine/responses.js';
-import type { ResolvedRegistryOptions } from './options.js';
+import { inSubscriberContext } from '../../cluster/rpc/emit-in.ts';
+import { onAbort } from '../../base/abort-listener.ts';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.ts';
+import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
+import type { Registry, RegistryState } from './api.ts';
+import type { UserLocks } from './client/user-locks.ts';
+import type { VoterStatus } from './machine/responses.ts';
+import type { ResolvedRegistryOptions } from './options.ts';
 
 /** The options of the node that the registry reads. */
 export interface RegistryHostOptions {

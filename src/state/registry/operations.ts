@@ -1,15 +1,15 @@
-import type { CancelToken } from '../../base/cancel.js';
-import { PushQueue } from '../../base/collections/push-queue.js';
-import { ClusterError } from '../../base/errors.js';
-import type { FeatureRef } from '../../host/feature.js';
-import { itemEvents, liveItems } from '../../host/operations/live.js';
-import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
-import { boolean, duration, fields } from '../../config/kinds.js';
-import { optional, required, nonNegativeInteger } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { page, takeRows } from '../../host/operations/paging.js';
-import type { RegistryEvent } from './api.js';
-import type { NodeRegistry } from './node-registry.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import { PushQueue } from '../../base/collections/push-queue.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { FeatureRef } from '../../host/feature.ts';
+import { itemEvents, liveItems } from '../../host/operations/live.ts';
+import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.ts';
+import { boolean, duration, fields } from '../../config/kinds.ts';
+import { optional, required, nonNegativeInteger } from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { page, takeRows } from '../../host/operations/paging.ts';
+import type { RegistryEvent } from './api.ts';
+import type { NodeRegistry } from './node-registry.ts';
 
 const registry: FeatureRef<unknown, NodeRegistry> = { name: 'registry' };
 const viewAccess = { right: ['view', 'registry'] } as const;

@@ -1,4 +1,4 @@
-import type { Given, Resolved } from '../../config/field.js';
+import type { Given, Resolved } from '../../config/field.ts';
 import {
   address,
   boolean,
@@ -10,14 +10,14 @@ import {
   list,
   text,
   withMethods,
-} from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { addressToText, findAddress } from '../../base/address.js';
-import { readField } from '../../base/errors.js';
-import { checkInteger, optionError } from '../../base/option-checks.js';
-import type { RegistryProvider } from './api/registry-backend.js';
-import { findStore } from './find-store.js';
-import { storeFields, withoutOtherStores } from './store-options.js';
+} from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { addressToText, findAddress } from '../../base/address.ts';
+import { readField } from '../../base/errors.ts';
+import { checkInteger, optionError } from '../../base/option-checks.ts';
+import type { RegistryProvider } from './api/registry-backend.ts';
+import { findStore } from './find-store.ts';
+import { storeFields, withoutOtherStores } from './store-options.ts';
 
 const voter = address({ expected: 'each voter as host:port' });
 

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import { decodeTextFile } from '../../config/text-file.js';
-import { type RegistryOptions, resolveRegistry } from './options.js';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { decodeTextFile } from '../../config/text-file.ts';
+import { type RegistryOptions, resolveRegistry } from './options.ts';
 
 /**
  * Reads the block `registry` of a YAML file such as `application.yaml`, for `createNode({ registry })`. The rest of the
@@ -12,7 +12,7 @@ export async function readRegistryConfig(
   file: string,
   variables: Readonly<Record<string, string | undefined>> = process.env,
 ): Promise<RegistryOptions> {
-  const { readApplicationYaml } = await import('./external/application-yaml.js');
+  const { readApplicationYaml } = await import('./external/application-yaml.ts');
   try {
     const options = readApplicationYaml(readText(file), variables, (path) => readText(resolve(dirname(file), path)));
     resolveRegistry(options);

@@ -4,15 +4,15 @@
  * lead a registry of its own until it meets the original. The original may also have been renamed, so such a node is
  * not refused. Like a new voter, it waits for the other voters, and a clone stops as soon as its original is among them.
  */
-import { ClusterError } from '../../base/errors.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { cloneGuardOf } from '../../host/clone-guard.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { healthOf } from '../../host/node-health.js';
-import { addReadinessCheck } from '../../host/readiness.js';
-import type { RegistryServer } from './embedded/registry-server.js';
-import { readMark, soleVoterKey } from './embedded/voter-disk.js';
-import type { RegistryHostOptions } from './node-registry.js';
+import { ClusterError } from '../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { cloneGuardOf } from '../../host/clone-guard.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { healthOf } from '../../host/node-health.ts';
+import { addReadinessCheck } from '../../host/readiness.ts';
+import type { RegistryServer } from './embedded/registry-server.ts';
+import { readMark, soleVoterKey } from './embedded/voter-disk.ts';
+import type { RegistryHostOptions } from './node-registry.ts';
 
 type Host = FeatureHost<RegistryHostOptions>;
 

@@ -1,16 +1,16 @@
-import { findAddress } from '../../base/address.js';
-import { must } from '../../base/assert.js';
-import { errorText, withoutCode } from '../../base/errors.js';
-import { type Concern, healthOf } from '../../host/node-health.js';
-import { RegistryClient } from './client/registry-client.js';
-import type { NodeMetadata } from './client/service-directory.js';
-import { retryUntilAborted } from './client/retry-until-aborted.js';
-import type { Registry, RegistryState } from './api.js';
-import type { RegistryHostOptions, RunningRegistry } from './node-registry.js';
-import { startEmbedded } from './start-embedded.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { readProcessInfo } from '../../io/nodejs/process-info.js';
-import { registryMetrics } from './registry-metrics.js';
+import { findAddress } from '../../base/address.ts';
+import { must } from '../../base/assert.ts';
+import { errorText, withoutCode } from '../../base/errors.ts';
+import { type Concern, healthOf } from '../../host/node-health.ts';
+import { RegistryClient } from './client/registry-client.ts';
+import type { NodeMetadata } from './client/service-directory.ts';
+import { retryUntilAborted } from './client/retry-until-aborted.ts';
+import type { Registry, RegistryState } from './api.ts';
+import type { RegistryHostOptions, RunningRegistry } from './node-registry.ts';
+import { startEmbedded } from './start-embedded.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { readProcessInfo } from '../../io/nodejs/process-info.ts';
+import { registryMetrics } from './registry-metrics.ts';
 
 type RegistryHost = FeatureHost<RegistryHostOptions>;
 

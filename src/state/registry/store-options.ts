@@ -1,10 +1,10 @@
-import type { Resolved } from '../../config/field.js';
-import { isRecord } from '../../config/field-errors.js';
-import { choice, code, duration, either, fields, having, list, secret, size, text } from '../../config/kinds.js';
-import { isBytes } from '../../base/data.js';
-import { bytesToText } from '../../base/text.js';
-import { clientTls } from '../../io/tls/tls-fields.js';
-import { isPem, pemFields } from '../../io/tls/tls-options.js';
+import type { Resolved } from '../../config/field.ts';
+import { isRecord } from '../../config/field-errors.ts';
+import { choice, code, duration, either, fields, having, list, secret, size, text } from '../../config/kinds.ts';
+import { isBytes } from '../../base/data.ts';
+import { bytesToText } from '../../base/text.ts';
+import { clientTls } from '../../io/tls/tls-fields.ts';
+import { isPem, pemFields } from '../../io/tls/tls-options.ts';
 
 /** Turns a missing value into an empty string, because a config file may have nothing after the colon. */
 const orEmpty = (value: unknown): unknown => value ?? '';

@@ -1,13 +1,13 @@
-import { isCostlyHash, isPasswordHash } from '../../cluster/access/passwords.js';
-import { simplify } from '../../config/similar-names.js';
-import { withYaml } from '../../config/yaml.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { readLoginName, toClusterName } from '../../base/tenant-names.js';
-import { finishWithPauses } from '../../base/time/slices.js';
-import { openInSlices } from './api/open-document.js';
-import type { Digest } from './read-sources.js';
-import { kindOf, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
+import { isCostlyHash, isPasswordHash } from '../../cluster/access/passwords.ts';
+import { simplify } from '../../config/similar-names.ts';
+import { withYaml } from '../../config/yaml.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { readLoginName, toClusterName } from '../../base/tenant-names.ts';
+import { finishWithPauses } from '../../base/time/slices.ts';
+import { openInSlices } from './api/open-document.ts';
+import type { Digest } from './read-sources.ts';
+import { kindOf, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.ts';
 
 /**
  * Returns the *mark* of an account: a fingerprint of its password hash, or `undefined` if the account is not a resource

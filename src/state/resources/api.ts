@@ -3,11 +3,11 @@
  * the registry and run by the nodes that it selects. Its id is `kind/name`, and its kind is the code that checks and
  * runs it. Each command that changes resources is one commit, whose number is its revision.
  */
-import type { Unlisten } from '../../base/listeners.js';
-import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
-import type { StartupPart } from '../../host/startup.js';
-import type { Concern, RaisedConcern, WeakPoint } from '../../host/node-health.js';
-import type { Lag } from '../../host/lag.js';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { ResourceFile, ResourceKind } from '../../host/resource-kind.ts';
+import type { StartupPart } from '../../host/startup.ts';
+import type { Concern, RaisedConcern, WeakPoint } from '../../host/node-health.ts';
+import type { Lag } from '../../host/lag.ts';
 
 /** YAML with one or more documents. */
 export interface ResourceSource {

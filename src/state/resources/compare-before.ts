@@ -1,8 +1,8 @@
-import { ClusterError } from '../../base/errors.js';
-import { toOwnName } from '../../base/tenant-names.js';
-import type { ResourceSource } from './api.js';
-import type { ResourceMirror } from './resource-mirror.js';
-import { kindOf, type ResourceSet, type StoredResource } from './stored-resource.js';
+import { ClusterError } from '../../base/errors.ts';
+import { toOwnName } from '../../base/tenant-names.ts';
+import type { ResourceSource } from './api.ts';
+import type { ResourceMirror } from './resource-mirror.ts';
+import { kindOf, type ResourceSet, type StoredResource } from './stored-resource.ts';
 
 /**
  * Optimistic locking for `apply`, so that two people who edit a resource do not overwrite each other. The `before` of a

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { findConfigError } from './resource-checker.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import { findConfigError } from './resource-checker.ts';
 
 /** One call of `config.watch`. */
 export interface ConfigWatcher {

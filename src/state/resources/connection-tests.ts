@@ -1,10 +1,10 @@
-import { withYaml } from '../../config/yaml.js';
-import { Backlog } from '../../base/backlog.js';
-import { ClusterError } from '../../base/errors.js';
-import type { ConnectionTest } from '../../host/resource-kind.js';
-import { openDocument } from './api/open-document.js';
-import type { CheckerDeps } from './resource-checker.js';
-import { isSelected, sourceOf, type StoredResource } from './stored-resource.js';
+import { withYaml } from '../../config/yaml.ts';
+import { Backlog } from '../../base/backlog.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { ConnectionTest } from '../../host/resource-kind.ts';
+import { openDocument } from './api/open-document.ts';
+import type { CheckerDeps } from './resource-checker.ts';
+import { isSelected, sourceOf, type StoredResource } from './stored-resource.ts';
 
 export interface TestDeps extends Pick<CheckerDeps, 'self' | 'clock' | 'findKind' | 'others'> {
   /** The nodes that support `testHere`. Older releases do not. */

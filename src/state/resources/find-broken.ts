@@ -4,15 +4,15 @@
  * properties of a product. If a product loses a property, the rules that read it are reported as broken. Warnings are
  * about documents that are valid, but probably do not do what their author expects.
  */
-import { withYaml } from '../../config/yaml.js';
-import { toOwnName } from '../../base/tenant-names.js';
-import { finishWithPauses } from '../../base/time/slices.js';
-import { createYield } from '../../base/time/turns.js';
-import type { ResourceDocument } from '../../host/resource-kind.js';
-import { openInSlices } from './api/open-document.js';
-import type { ResourceChange, ResourceCommit } from './api.js';
-import type { CheckerDeps } from './resource-checker.js';
-import { kindOf, type ResourceSet, sourceOf, type StoredResource, tenantOf } from './stored-resource.js';
+import { withYaml } from '../../config/yaml.ts';
+import { toOwnName } from '../../base/tenant-names.ts';
+import { finishWithPauses } from '../../base/time/slices.ts';
+import { createYield } from '../../base/time/turns.ts';
+import type { ResourceDocument } from '../../host/resource-kind.ts';
+import { openInSlices } from './api/open-document.ts';
+import type { ResourceChange, ResourceCommit } from './api.ts';
+import type { CheckerDeps } from './resource-checker.ts';
+import { kindOf, type ResourceSet, sourceOf, type StoredResource, tenantOf } from './stored-resource.ts';
 
 type Deps = Pick<CheckerDeps, 'clock' | 'logger' | 'findKind' | 'kindNames'>;
 

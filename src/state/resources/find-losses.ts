@@ -5,14 +5,14 @@
  *
  * A *purge* deletes the data immediately. It is stored as a grace period without `limits`.
  */
-import { createYield } from '../../base/time/turns.js';
-import { type GracePeriod, graceMs } from '../../host/data-owners.js';
-import type { DataLoss, ResourceDocument } from '../../host/resource-kind.js';
-import type { ResourceChange } from './api.js';
-import { withDocument } from './find-broken.js';
-import type { CheckerDeps } from './resource-checker.js';
-import type { ResourceLog } from './resource-log.js';
-import { type ResourceSet, type StoredResource, tenantOf } from './stored-resource.js';
+import { createYield } from '../../base/time/turns.ts';
+import { type GracePeriod, graceMs } from '../../host/data-owners.ts';
+import type { DataLoss, ResourceDocument } from '../../host/resource-kind.ts';
+import type { ResourceChange } from './api.ts';
+import { withDocument } from './find-broken.ts';
+import type { CheckerDeps } from './resource-checker.ts';
+import type { ResourceLog } from './resource-log.ts';
+import { type ResourceSet, type StoredResource, tenantOf } from './stored-resource.ts';
 
 export interface LossDeps extends CheckerDeps {
   /**

@@ -1,14 +1,14 @@
-import { onGrid } from '../../base/time/grid.js';
-import { createYield } from '../../base/time/turns.js';
-import { type Absence, dataOwnersOf, type ResourceView } from '../../host/data-owners.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { retainedRecordsOf } from '../placement/api/retained-records.js';
-import { deleteVoidClaims } from '../placement/api/void-claims.js';
-import { registry } from '../registry/feature.js';
-import { backlogToSinkId } from '../sinks/api/backlog-names.js';
-import { streams as streamsFeature } from '../streams/feature.js';
-import type { ResourceMirror } from './resource-mirror.js';
-import { tenantOf } from './stored-resource.js';
+import { onGrid } from '../../base/time/grid.ts';
+import { createYield } from '../../base/time/turns.ts';
+import { type Absence, dataOwnersOf, type ResourceView } from '../../host/data-owners.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { retainedRecordsOf } from '../placement/api/retained-records.ts';
+import { deleteVoidClaims } from '../placement/api/void-claims.ts';
+import { registry } from '../registry/feature.ts';
+import { backlogToSinkId } from '../sinks/api/backlog-names.ts';
+import { streams as streamsFeature } from '../streams/feature.ts';
+import type { ResourceMirror } from './resource-mirror.ts';
+import { tenantOf } from './stored-resource.ts';
 
 const sweepIntervalMs = 10_000;
 

@@ -7,21 +7,21 @@
  * and the chosen one stays as long as the file still has that old password.
  */
 import { isAlias, isMap, isNode, isScalar, type Pair, type Scalar } from 'yaml';
-import { passwordLengthMin } from '../../cluster/access/options.js';
-import { isPasswordHash, type Passwords } from '../../cluster/access/passwords.js';
-import { isPlainSecret } from '../../config/secret-text.js';
-import { simplify } from '../../config/similar-names.js';
-import { parseYaml, type YamlDocument } from '../../config/yaml.js';
-import { must } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import { textToBytes } from '../../base/text.js';
-import type { ResourceSource } from './api.js';
-import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
-import { contentOf } from './api/open-document.js';
-import { textLengthMax } from './read-sources.js';
-import { documentsOf, type ReadContext } from './source-documents.js';
-import { type ChosenPassword, type ResourceSet, sourceOf, type StoredResource, tenantOf } from './stored-resource.js';
-import { idOf } from './restore-hidden.js';
+import { passwordLengthMin } from '../../cluster/access/options.ts';
+import { isPasswordHash, type Passwords } from '../../cluster/access/passwords.ts';
+import { isPlainSecret } from '../../config/secret-text.ts';
+import { simplify } from '../../config/similar-names.ts';
+import { parseYaml, type YamlDocument } from '../../config/yaml.ts';
+import { must } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { textToBytes } from '../../base/text.ts';
+import type { ResourceSource } from './api.ts';
+import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.ts';
+import { contentOf } from './api/open-document.ts';
+import { textLengthMax } from './read-sources.ts';
+import { documentsOf, type ReadContext } from './source-documents.ts';
+import { type ChosenPassword, type ResourceSet, sourceOf, type StoredResource, tenantOf } from './stored-resource.ts';
+import { idOf } from './restore-hidden.ts';
 
 /** A new password of an account. */
 export interface PasswordChange {

@@ -4,26 +4,26 @@
  * node's live table of credentials and permissions.
  */
 import { createHash } from 'node:crypto';
-import type { LiveAccess } from '../../cluster/access/live-access.js';
-import { ClusterError } from '../../base/errors.js';
-import type { FixedAccess } from '../../cluster/access/api.js';
-import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { type GivenAccount, resolveAccess, type Role, roleFields } from '../../cluster/access/options.js';
-import { isReceivedLate, type LateChange } from '../../cluster/access/revocations.js';
-import type { FeatureHost, KindContext } from '../../host/feature.js';
-import { streams } from '../streams/feature.js';
-import type { Variables } from '../../config/field.js';
-import { readDocument } from '../../config/read.js';
-import { simplify } from '../../config/similar-names.js';
-import { isPasswordHash } from '../../cluster/access/passwords.js';
-import { findLiteral } from './hash-passwords.js';
-import { accountResource, configResource } from './options.js';
-import { usesVariables } from './stored-resource.js';
-import { findConfigError } from './resource-checker.js';
-import { AccountAccess } from '../../cluster/access/account-access.js';
-import { type Tenant, tenantFields } from '../../cluster/access/tenant.js';
-import { createYield } from '../../base/time/turns.js';
-import { optionError } from '../../base/option-checks.js';
+import type { LiveAccess } from '../../cluster/access/live-access.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { FixedAccess } from '../../cluster/access/api.ts';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import { type GivenAccount, resolveAccess, type Role, roleFields } from '../../cluster/access/options.ts';
+import { isReceivedLate, type LateChange } from '../../cluster/access/revocations.ts';
+import type { FeatureHost, KindContext } from '../../host/feature.ts';
+import { streams } from '../streams/feature.ts';
+import type { Variables } from '../../config/field.ts';
+import { readDocument } from '../../config/read.ts';
+import { simplify } from '../../config/similar-names.ts';
+import { isPasswordHash } from '../../cluster/access/passwords.ts';
+import { findLiteral } from './hash-passwords.ts';
+import { accountResource, configResource } from './options.ts';
+import { usesVariables } from './stored-resource.ts';
+import { findConfigError } from './resource-checker.ts';
+import { AccountAccess } from '../../cluster/access/account-access.ts';
+import { type Tenant, tenantFields } from '../../cluster/access/tenant.ts';
+import { createYield } from '../../base/time/turns.ts';
+import { optionError } from '../../base/option-checks.ts';
 import {
   findTenant,
   readLoginName,
@@ -31,9 +31,9 @@ import {
   toClusterName,
   toLoginName,
   toOwnName,
-} from '../../base/tenant-names.js';
-import { limitsToLoss } from '../../host/lowered-limits.js';
-import { sizeToText } from '../../config/units.js';
+} from '../../base/tenant-names.ts';
+import { limitsToLoss } from '../../host/lowered-limits.ts';
+import { sizeToText } from '../../config/units.ts';
 
 type ResourceAccount = GivenAccount & { readonly mustChangePassword?: boolean | undefined };
 

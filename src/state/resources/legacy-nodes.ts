@@ -1,11 +1,11 @@
 /** Compatibility with nodes up to release 23bcc59, which do not support tenants. */
-import type { RpcApi } from '../../cluster/rpc/api.js';
-import { byTag, findMissingCapability } from '../../host/capabilities.js';
-import { healthOf } from '../../host/node-health.js';
-import type { HostNode } from '../../host/host-node.js';
-import { resourceService } from './api/resource-changes.js';
-import type { ResourceMirror } from './resource-mirror.js';
-import { kindOf } from './stored-resource.js';
+import type { RpcApi } from '../../cluster/rpc/api.ts';
+import { byTag, findMissingCapability } from '../../host/capabilities.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { resourceService } from './api/resource-changes.ts';
+import type { ResourceMirror } from './resource-mirror.ts';
+import { kindOf } from './stored-resource.ts';
 
 /** Tag on the resource service of a node that isolates tenants. */
 export const tenantsTag = 'knows-tenants';

@@ -1,16 +1,16 @@
-import { withYaml } from '../../config/yaml.js';
-import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { errorText, readField, withoutCode } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
-import { finishWithPauses } from '../../base/time/slices.js';
-import { createYield } from '../../base/time/turns.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import type { ResourceKind, RunningResource } from '../../host/resource-kind.js';
-import type { ResourceState } from './api.js';
-import { openInSlices } from './api/open-document.js';
-import { sourceOf, type StoredResource } from './stored-resource.js';
+import { withYaml } from '../../config/yaml.ts';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
+import { errorText, readField, withoutCode } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
+import { finishWithPauses } from '../../base/time/slices.ts';
+import { createYield } from '../../base/time/turns.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import type { ResourceKind, RunningResource } from '../../host/resource-kind.ts';
+import type { ResourceState } from './api.ts';
+import { openInSlices } from './api/open-document.ts';
+import { sourceOf, type StoredResource } from './stored-resource.ts';
 
 export interface LocalDeps {
   readonly clock: Clock;

@@ -3,23 +3,23 @@
  * (commit number) of the resources a node has applied, and the state of each resource there. It also lists the node's
  * `parts`: the other things that must be ready before it accepts devices.
  */
-import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import { retryPauseMs } from '../../base/time/retry.js';
-import { sleep, waitFor, waitUntil } from '../../base/time/waiting.js';
-import type { ResourceMirror } from './resource-mirror.js';
-import type { ResourceRunner } from './resource-runner.js';
-import { tenantOf } from './stored-resource.js';
-import type { NodeReport } from './api.js';
-import type { HostNode } from '../../host/host-node.js';
-import { hostOf } from '../../host/host-of.js';
-import { needsAttention, resourceContract } from './operations.js';
-import { healthOf, type HealthFinding } from '../../host/node-health.js';
-import { warningsWire, noticesWire } from '../../host/health-wire.js';
-import { lagsOf } from '../../host/lags.js';
-import { coreTag } from '../../host/node-version.js';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
-import type { ReportQuery } from './commands/show-commit.js';
+import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.ts';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
+import { sleep, waitFor, waitUntil } from '../../base/time/waiting.ts';
+import type { ResourceMirror } from './resource-mirror.ts';
+import type { ResourceRunner } from './resource-runner.ts';
+import { tenantOf } from './stored-resource.ts';
+import type { NodeReport } from './api.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import { hostOf } from '../../host/host-of.ts';
+import { needsAttention, resourceContract } from './operations.ts';
+import { healthOf, type HealthFinding } from '../../host/node-health.ts';
+import { warningsWire, noticesWire } from '../../host/health-wire.ts';
+import { lagsOf } from '../../host/lags.ts';
+import { coreTag } from '../../host/node-version.ts';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import type { ReportQuery } from './commands/show-commit.ts';
 
 /** The node, the `runner` that runs its resources, and the `mirror` that holds its replica of them. */
 export interface ReportSources {

@@ -1,13 +1,13 @@
-import { decodeWith, type StandardSchema } from '../../cluster/bus/schema.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { checkFunction, checkWord, optionError } from '../../base/option-checks.js';
-import type { ConfigWatcher } from './config-watchers.js';
-import type { ResourceKind } from '../../host/resource-kind.js';
-import type { ResourceCommit, Resources } from './api.js';
-import type { FindPasswordMark } from './account-hashes.js';
-import type { PasswordChange } from './hash-passwords.js';
-import type { Startup } from '../../host/startup.js';
+import { decodeWith, type StandardSchema } from '../../cluster/bus/schema.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { checkFunction, checkWord, optionError } from '../../base/option-checks.ts';
+import type { ConfigWatcher } from './config-watchers.ts';
+import type { ResourceKind } from '../../host/resource-kind.ts';
+import type { ResourceCommit, Resources } from './api.ts';
+import type { FindPasswordMark } from './account-hashes.ts';
+import type { PasswordChange } from './hash-passwords.ts';
+import type { Startup } from '../../host/startup.ts';
 
 /** A schema of zod, valibot, arktype or another Standard Schema library. */
 export type ConfigSchema<Value> = StandardSchema & {

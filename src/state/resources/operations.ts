@@ -8,13 +8,13 @@
  * `findSupportingNodes` selects the nodes whose release supports an input. `audit` and `recorded` say what the audit
  * log gets, and `differs` how the route differs from the listed `commands`.
  */
-import { call } from '../../cluster/rpc/contract.js';
-import { ClusterError, readField, withoutCode } from '../../base/errors.js';
-import { escapeControls } from '../../base/log-text.js';
-import { checkInteger, withoutUndefined } from '../../base/option-checks.js';
-import { count, fields, having, list } from '../../config/kinds.js';
-import { type CommandRuntime, defineCommand, type GuestCommandRuntime } from '../../host/commands/command.js';
-import { isForOperator, listNames } from '../../host/node-health.js';
+import { call } from '../../cluster/rpc/contract.ts';
+import { ClusterError, readField, withoutCode } from '../../base/errors.ts';
+import { escapeControls } from '../../base/log-text.ts';
+import { checkInteger, withoutUndefined } from '../../base/option-checks.ts';
+import { count, fields, having, list } from '../../config/kinds.ts';
+import { type CommandRuntime, defineCommand, type GuestCommandRuntime } from '../../host/commands/command.ts';
+import { isForOperator, listNames } from '../../host/node-health.ts';
 import {
   anyText,
   flag,
@@ -24,12 +24,12 @@ import {
   required,
   toggle,
   nonNegativeInteger,
-} from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { limit, page, takeRows } from '../../host/operations/paging.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
-import type { ConnectionTest } from '../../host/resource-kind.js';
-import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.js';
+} from '../../host/operations/inputs.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { limit, page, takeRows } from '../../host/operations/paging.ts';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
+import type { ConnectionTest } from '../../host/resource-kind.ts';
+import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.ts';
 import {
   apply,
   beforeInput,
@@ -45,19 +45,19 @@ import {
   toDeletion,
   toIds,
   toSources,
-} from './api/resource-changes.js';
-import { type DocumentError, isDocumentError } from './api/open-document.js';
-import { fetchReports } from './commands/fetch-reports.js';
-import { differenceToLines, resourceToLine, revisionToLine } from './commands/resource-lines.js';
-import { readSources, combineErrors } from './read-sources.js';
-import type { Verdict } from './resource-checker.js';
-import { kindOf, type StoredResource, tenantOf } from './stored-resource.js';
-import { applyOfTenant, deleteOfTenant, diffOfTenant, getOfTenant, statusOfTenant } from './tenant-calls.js';
-import { type ReportQuery, showCommit, showReports, status, waitFlag as wait } from './commands/show-commit.js';
-import { reportOperations } from './tenants/report-operations.js';
-import { tenantOperations } from './tenants/tenant-operations.js';
-import { tenantWires } from './tenants/tenant-wires.js';
-import { confirmLosses } from './commands/confirm-losses.js';
+} from './api/resource-changes.ts';
+import { type DocumentError, isDocumentError } from './api/open-document.ts';
+import { fetchReports } from './commands/fetch-reports.ts';
+import { differenceToLines, resourceToLine, revisionToLine } from './commands/resource-lines.ts';
+import { readSources, combineErrors } from './read-sources.ts';
+import type { Verdict } from './resource-checker.ts';
+import { kindOf, type StoredResource, tenantOf } from './stored-resource.ts';
+import { applyOfTenant, deleteOfTenant, diffOfTenant, getOfTenant, statusOfTenant } from './tenant-calls.ts';
+import { type ReportQuery, showCommit, showReports, status, waitFlag as wait } from './commands/show-commit.ts';
+import { reportOperations } from './tenants/report-operations.ts';
+import { tenantOperations } from './tenants/tenant-operations.ts';
+import { tenantWires } from './tenants/tenant-wires.ts';
+import { confirmLosses } from './commands/confirm-losses.ts';
 
 type Files = { readonly files: readonly string[] };
 type ResourceArguments = { readonly resource?: string; readonly name?: string };
@@ -349,8 +349,8 @@ async function readFiles(
   { readEnv: variable, terminal }: CommandRuntime,
 ): Promise<readonly ResourceSource[]> {
   const [{ readResourceFiles }, { findYamlWarnings }] = await Promise.all([
-    import('./api/resource-files.js'),
-    import('../../config/yaml-warnings.js'),
+    import('./api/resource-files.ts'),
+    import('../../config/yaml-warnings.ts'),
   ]);
   const sources = await readResourceFiles(input.files, variable('SCALEBUS_CODE_KEY'));
   for (const warning of sources.flatMap(findYamlWarnings)) terminal.note(warning);

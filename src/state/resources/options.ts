@@ -1,5 +1,5 @@
-import { boolean, data, fields, secret } from '../../config/kinds.js';
-import { accountFields } from '../../cluster/access/options.js';
+import { boolean, data, fields, secret } from '../../config/kinds.ts';
+import { accountFields } from '../../cluster/access/options.ts';
 
 /** The fields of the kind `account`. */
 export const accountResource = fields({

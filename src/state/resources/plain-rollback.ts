@@ -1,6 +1,6 @@
-import { ClusterError } from '../../base/errors.js';
-import type { LogCommit } from './resource-log.js';
-import { tenantOf } from './stored-resource.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { LogCommit } from './resource-log.ts';
+import { tenantOf } from './stored-resource.ts';
 
 /** Returns the file name under which the history shows a password change by the user `by`. */
 export function toPasswordFile(by: string): string {

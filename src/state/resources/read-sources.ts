@@ -4,23 +4,23 @@
  * other fields are checked later by the document's kind, which is the code that runs it.
  */
 import { isMap } from 'yaml';
-import { ClusterError, readField } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { finishWithPauses, type Sliced } from '../../base/time/slices.js';
-import type { YamlDocument } from '../../config/yaml.js';
-import { cutContent, cutDocument } from '../../config/yaml-comments.js';
-import type { ResourceFile } from '../../host/resource-kind.js';
-import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
-import { type DocumentError, locateError, kindFields } from './api/open-document.js';
-import { documentsOf, type ReadContext } from './source-documents.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { finishWithPauses, type Sliced } from '../../base/time/slices.ts';
+import type { YamlDocument } from '../../config/yaml.ts';
+import { cutContent, cutDocument } from '../../config/yaml-comments.ts';
+import type { ResourceFile } from '../../host/resource-kind.ts';
+import type { NodeSelection, ResourceFault, ResourceSource } from './api.ts';
+import { type DocumentError, locateError, kindFields } from './api/open-document.ts';
+import { documentsOf, type ReadContext } from './source-documents.ts';
 import {
   usesVariables,
   sourceForOlderNodes,
   type StoredResource,
   tenantOf,
   tenantSourceForOlderNodes,
-} from './stored-resource.js';
-import { checkTenant, toClusterId, toResourceId } from './tenant-documents.js';
+} from './stored-resource.ts';
+import { checkTenant, toClusterId, toResourceId } from './tenant-documents.ts';
 
 /** The file and line at which a document begins. */
 export interface DocumentLocation {

@@ -3,17 +3,17 @@
  * document is checked by its *kind*, the code that would run it. A program can define kinds of its own, so the check
  * runs on a node that the document selects, if one responds.
  */
-import { withYaml } from '../../config/yaml.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { Listeners } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { finishWithPauses, type Sliced } from '../../base/time/slices.js';
-import { createYield } from '../../base/time/turns.js';
-import { endsInTime, waitUntil } from '../../base/time/waiting.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { kindCallMs } from './local-resource.js';
-import { type DocumentError, locateError, openInSlices } from './api/open-document.js';
+import { withYaml } from '../../config/yaml.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { finishWithPauses, type Sliced } from '../../base/time/slices.ts';
+import { createYield } from '../../base/time/turns.ts';
+import { endsInTime, waitUntil } from '../../base/time/waiting.ts';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import { kindCallMs } from './local-resource.ts';
+import { type DocumentError, locateError, openInSlices } from './api/open-document.ts';
 import {
   isSelected,
   kindOf,
@@ -21,7 +21,7 @@ import {
   type SelectableNode,
   sourceOf,
   type StoredResource,
-} from './stored-resource.js';
+} from './stored-resource.ts';
 
 /** The result of a kind's check of one document. */
 export interface Verdict {

@@ -1,11 +1,11 @@
-import { withYaml } from '../../config/yaml.js';
-import { Backlog } from '../../base/backlog.js';
-import { ClusterError } from '../../base/errors.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import { finishWithPauses } from '../../base/time/slices.js';
-import { createSharedYield } from '../../base/time/turns.js';
-import type { Registry } from '../registry/api.js';
-import type { RegistryWrite } from '../registry/api/registry-backend.js';
+import { withYaml } from '../../config/yaml.ts';
+import { Backlog } from '../../base/backlog.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import { finishWithPauses } from '../../base/time/slices.ts';
+import { createSharedYield } from '../../base/time/turns.ts';
+import type { Registry } from '../registry/api.ts';
+import type { RegistryWrite } from '../registry/api/registry-backend.ts';
 import type {
   CommitOptions,
   ResourceChange,
@@ -15,13 +15,13 @@ import type {
   ResourceInfo,
   ResourceRevision,
   ResourceSource,
-} from './api.js';
-import { locateError, namesTenant } from './api/open-document.js';
-import { type Digest, type Draft, toFileErrors, readSources, combineErrors, textLengthMax } from './read-sources.js';
-import { checkInCluster } from './resource-checker.js';
-import { headPath, type IsErased, type LogWrites, type ResourceLog, type Encryption } from './resource-log.js';
-import type { ResourceMirror } from './resource-mirror.js';
-import { sortByNeeds } from './sort-by-needs.js';
+} from './api.ts';
+import { locateError, namesTenant } from './api/open-document.ts';
+import { type Digest, type Draft, toFileErrors, readSources, combineErrors, textLengthMax } from './read-sources.ts';
+import { checkInCluster } from './resource-checker.ts';
+import { headPath, type IsErased, type LogWrites, type ResourceLog, type Encryption } from './resource-log.ts';
+import type { ResourceMirror } from './resource-mirror.ts';
+import { sortByNeeds } from './sort-by-needs.ts';
 import {
   isSameResource,
   kindOf,
@@ -29,27 +29,27 @@ import {
   type ResourceSet,
   sourceOf,
   type StoredResource,
-} from './stored-resource.js';
-import { showResource } from './api/hide-secrets.js';
-import { type ExistingYaml, restoreHidden } from './restore-hidden.js';
-import { Administrators } from './administrators.js';
-import type { FixedAccess } from '../../cluster/access/api.js';
-import { choosePassword, hashPasswords, keepChosenPasswords, type PasswordChange } from './hash-passwords.js';
-import { passwordLengthMin } from '../../cluster/access/options.js';
-import type { Passwords } from '../../cluster/access/passwords.js';
-import type { DataKeys } from '../../host/data-keys.js';
-import type { Field } from '../../config/field.js';
-import { readLoginName } from '../../base/tenant-names.js';
-import type { YamlLimits } from '../../config/yaml-limits.js';
-import type { ReadContext } from './source-documents.js';
-import { checkTenantQuotas } from './tenant-documents.js';
-import { AccountHashes, accountToId, type FindPasswordMark } from './account-hashes.js';
-import { findWarnings, withBroken } from './find-broken.js';
-import { compareBefore } from './compare-before.js';
-import { checkPlainRollback, toPasswordFile } from './plain-rollback.js';
-import { changesToMarkers, findNewTenants } from './tenants/deleted-tenants.js';
-import { preservePhases, ownerOf, refuseRemoving, withoutTenant } from './tenants/tenant-phases.js';
-import { findLosses, isInGracePeriod, type LossDeps, withPurges } from './find-losses.js';
+} from './stored-resource.ts';
+import { showResource } from './api/hide-secrets.ts';
+import { type ExistingYaml, restoreHidden } from './restore-hidden.ts';
+import { Administrators } from './administrators.ts';
+import type { FixedAccess } from '../../cluster/access/api.ts';
+import { choosePassword, hashPasswords, keepChosenPasswords, type PasswordChange } from './hash-passwords.ts';
+import { passwordLengthMin } from '../../cluster/access/options.ts';
+import type { Passwords } from '../../cluster/access/passwords.ts';
+import type { DataKeys } from '../../host/data-keys.ts';
+import type { Field } from '../../config/field.ts';
+import { readLoginName } from '../../base/tenant-names.ts';
+import type { YamlLimits } from '../../config/yaml-limits.ts';
+import type { ReadContext } from './source-documents.ts';
+import { checkTenantQuotas } from './tenant-documents.ts';
+import { AccountHashes, accountToId, type FindPasswordMark } from './account-hashes.ts';
+import { findWarnings, withBroken } from './find-broken.ts';
+import { compareBefore } from './compare-before.ts';
+import { checkPlainRollback, toPasswordFile } from './plain-rollback.ts';
+import { changesToMarkers, findNewTenants } from './tenants/deleted-tenants.ts';
+import { preservePhases, ownerOf, refuseRemoving, withoutTenant } from './tenants/tenant-phases.ts';
+import { findLosses, isInGracePeriod, type LossDeps, withPurges } from './find-losses.ts';
 
 export interface EditorDeps extends LossDeps {
   readonly registry: Registry;

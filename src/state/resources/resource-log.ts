@@ -6,12 +6,12 @@
  * A revision here is the number of such a commit, and not a revision of the registry. A grace period is the time for
  * which data that a commit has discarded stays on disk, so that a rollback can restore it.
  */
-import { must } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import type { DataKeys } from '../../host/data-keys.js';
-import type { ResourceChange } from './api.js';
-import type { ResourceSet, StoredResource } from './stored-resource.js';
-import type { GracePeriod } from '../../host/data-owners.js';
+import { must } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { DataKeys } from '../../host/data-keys.ts';
+import type { ResourceChange } from './api.ts';
+import type { ResourceSet, StoredResource } from './stored-resource.ts';
+import type { GracePeriod } from '../../host/data-owners.ts';
 
 /** All registry keys of resources are below this path. See docs/decisions/0018-resources.md. */
 export const resourceRoot = '/resources';

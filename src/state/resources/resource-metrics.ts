@@ -1,4 +1,4 @@
-import { declareGauge } from '../../io/metrics/declared-metric.js';
+import { declareGauge } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of resources. */
 export const resourceMetrics = {

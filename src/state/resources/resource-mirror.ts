@@ -1,15 +1,15 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { Listeners } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { waitUntil } from '../../base/time/waiting.js';
-import type { Registry, RegistryEvent } from '../registry/api.js';
-import type { DataKeys } from '../../host/data-keys.js';
-import { createExemptTable } from '../../io/storage/state/exempt-table.js';
-import type { StateStore } from '../../io/storage/state-store.js';
-import { headPath, ResourceLog, resourceRoot } from './resource-log.js';
-import { resourcesTable } from '../../host/data-owners.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { waitUntil } from '../../base/time/waiting.ts';
+import type { Registry, RegistryEvent } from '../registry/api.ts';
+import type { DataKeys } from '../../host/data-keys.ts';
+import { createExemptTable } from '../../io/storage/state/exempt-table.ts';
+import type { StateStore } from '../../io/storage/state-store.ts';
+import { headPath, ResourceLog, resourceRoot } from './resource-log.ts';
+import { resourcesTable } from '../../host/data-owners.ts';
 
 export interface MirrorDeps {
   readonly registry: Registry;

@@ -1,14 +1,14 @@
-import { outsideCalls } from '../../cluster/rpc/call-scope.js';
-import type { CancelTimer, Clock, MonotonicMs } from '../../base/clock.js';
-import { Listeners } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { createYield } from '../../base/time/turns.js';
-import type { ResourceKind, ResourceStage } from '../../host/resource-kind.js';
-import type { ResourceState } from './api.js';
-import type { Startup } from '../../host/startup.js';
-import { LocalResource } from './local-resource.js';
-import { sortByNeeds } from './sort-by-needs.js';
-import { isSelected, type ResourceSet, type SelectableNode } from './stored-resource.js';
+import { outsideCalls } from '../../cluster/rpc/call-scope.ts';
+import type { CancelTimer, Clock, MonotonicMs } from '../../base/clock.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { createYield } from '../../base/time/turns.ts';
+import type { ResourceKind, ResourceStage } from '../../host/resource-kind.ts';
+import type { ResourceState } from './api.ts';
+import type { Startup } from '../../host/startup.ts';
+import { LocalResource } from './local-resource.ts';
+import { sortByNeeds } from './sort-by-needs.ts';
+import { isSelected, type ResourceSet, type SelectableNode } from './stored-resource.ts';
 
 export interface RunnerDeps {
   readonly self: SelectableNode;

@@ -3,13 +3,13 @@
  * `!hidden secret`. When that YAML is applied again, `ResourceEditor` uses this file to put the stored values back.
  */
 import { isAlias, isCollection, isPair, isScalar, isSeq, type Scalar } from 'yaml';
-import type { FieldPath } from '../../config/field.js';
-import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
-import { readField } from '../../base/errors.js';
-import type { ResourceSource } from './api.js';
-import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
-import { documentsOf, type ReadContext } from './source-documents.js';
-import { toResourceId } from './tenant-documents.js';
+import type { FieldPath } from '../../config/field.ts';
+import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.ts';
+import { readField } from '../../base/errors.ts';
+import type { ResourceSource } from './api.ts';
+import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.ts';
+import { documentsOf, type ReadContext } from './source-documents.ts';
+import { toResourceId } from './tenant-documents.ts';
 
 /** The YAML of a resource as it is stored, and as it is shown with its secrets hidden. */
 export interface ExistingYaml {

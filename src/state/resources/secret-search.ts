@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { createYield } from '../../base/time/turns.js';
-import type { DataKeys } from '../../host/data-keys.js';
-import { type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
+import type { Clock } from '../../base/clock.ts';
+import { createYield } from '../../base/time/turns.ts';
+import type { DataKeys } from '../../host/data-keys.ts';
+import { type ResourceSet, sourceOf, type StoredResource } from './stored-resource.ts';
 
 /** Dependencies of the search. `show` returns the YAML of a resource with its secrets hidden. */
 export interface SearchDeps {

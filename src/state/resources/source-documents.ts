@@ -2,11 +2,11 @@
  * Parses the YAML files that are sent to `apply`, one document at a time. The files can be large or come from a tenant,
  * so their size is limited, and the parser pauses to let the node serve others.
  */
-import type { YamlLimits } from '../../config/yaml-limits.js';
-import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
-import { ClusterError } from '../../base/errors.js';
-import type { ResourceSource } from './api.js';
-import { tenantLimits } from './tenant-documents.js';
+import type { YamlLimits } from '../../config/yaml-limits.ts';
+import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { ResourceSource } from './api.ts';
+import { tenantLimits } from './tenant-documents.ts';
 
 /**
  * Limits and scheduling for a node that parses files from a client. A command that reads its own files needs none of

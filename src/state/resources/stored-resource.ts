@@ -1,7 +1,7 @@
-import type { TenantPhase } from '../../cluster/access/tenant.js';
-import type { ResourceFile } from '../../host/resource-kind.js';
-import type { NodeSelection } from './api.js';
-import { findTenant } from '../../base/tenant-names.js';
+import type { TenantPhase } from '../../cluster/access/tenant.ts';
+import type { ResourceFile } from '../../host/resource-kind.ts';
+import type { NodeSelection } from './api.ts';
+import { findTenant } from '../../base/tenant-names.ts';
 
 /**
  * A resource as it is stored in the registry: a YAML document, such as a rule, that runs on the nodes that `nodes`

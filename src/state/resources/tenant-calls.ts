@@ -4,9 +4,9 @@
  * `output` translates the result back, drops what belongs to others, and hides revisions by reporting 0. With
  * `isLocal`, the console calls only its own node, because an older node would ignore part of the input.
  */
-import { toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
-import { withFullCommit } from '../../host/operations/audit-rule.js';
-import type { TenantCall } from '../../host/operations/tenant-call.js';
+import { toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
+import { withFullCommit } from '../../host/operations/audit-rule.ts';
+import type { TenantCall } from '../../host/operations/tenant-call.ts';
 import type {
   NodeReport,
   ResourceChange,
@@ -14,12 +14,12 @@ import type {
   ResourceDifference,
   ResourceInfo,
   ResourceSource,
-} from './api.js';
-import { type Deletion, readCommitOptions, toDeletion, toIds } from './api/resource-changes.js';
-import type { ReportQuery } from './commands/show-commit.js';
-import { kindOf, tenantOf } from './stored-resource.js';
-import { checkTenantSources, toClusterId } from './tenant-documents.js';
-import { ClusterError } from '../../base/errors.js';
+} from './api.ts';
+import { type Deletion, readCommitOptions, toDeletion, toIds } from './api/resource-changes.ts';
+import type { ReportQuery } from './commands/show-commit.ts';
+import { kindOf, tenantOf } from './stored-resource.ts';
+import { checkTenantSources, toClusterId } from './tenant-documents.ts';
+import { ClusterError } from '../../base/errors.ts';
 
 /** `apply` for a tenant. */
 export const applyOfTenant: TenantCall<readonly ResourceSource[], ResourceCommit> = {

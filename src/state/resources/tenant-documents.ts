@@ -3,11 +3,11 @@
  * nothing of others. A document belongs to a tenant if that tenant sent it, or if the operator wrote it with the field
  * `tenant`. Its id then has a prefix, as in `rule/tenant--acme.hot`.
  */
-import { tenantHistoriesMax } from '../../cluster/access/tenant.js';
-import { ClusterError } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { findTenant, tenantName, toClusterName } from '../../base/tenant-names.js';
-import { kindOf, type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
+import { tenantHistoriesMax } from '../../cluster/access/tenant.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { findTenant, tenantName, toClusterName } from '../../base/tenant-names.ts';
+import { kindOf, type ResourceSet, sourceOf, tenantOf } from './stored-resource.ts';
 
 /**
  * The only kinds of resources that a tenant can have, because their code keeps tenants apart. In a document of any

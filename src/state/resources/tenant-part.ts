@@ -1,12 +1,12 @@
-import { readField } from '../../base/errors.js';
-import { readLoginName } from '../../base/tenant-names.js';
-import { visitInTurns } from '../../base/time/turns.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { auditOf } from '../../host/node-audit.js';
-import type { TenantPart } from '../../host/tenant-part.js';
-import { registry } from '../registry/feature.js';
-import { tokensPath } from './api/tokens-path.js';
-import { ledgerOf } from './tenants/usage-ledger.js';
+import { readField } from '../../base/errors.ts';
+import { readLoginName } from '../../base/tenant-names.ts';
+import { visitInTurns } from '../../base/time/turns.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { auditOf } from '../../host/node-audit.ts';
+import type { TenantPart } from '../../host/tenant-part.ts';
+import { registry } from '../registry/feature.ts';
+import { tokensPath } from './api/tokens-path.ts';
+import { ledgerOf } from './tenants/usage-ledger.ts';
 
 /**
  * Returns the function that finds the tenant data of the feature `resources`, for `scalebus tenant info` and `tenant

@@ -1,6 +1,6 @@
-import type { Sinks } from '../sinks/api.js';
-import type { ResourceMirror } from './resource-mirror.js';
-import { kindOf } from './stored-resource.js';
+import type { Sinks } from '../sinks/api.ts';
+import type { ResourceMirror } from './resource-mirror.ts';
+import { kindOf } from './stored-resource.ts';
 
 /**
  * Watches the resources (the YAML documents that the cluster runs), and removes deleted bridges and rules from the

@@ -7,10 +7,10 @@
  * in the list while it runs on a node. A *backlog* is a stream that stores the events of a stuck rule or bridge, so
  * that they can still be acknowledged. A node has *replication* if it has the option `copies`.
  */
-import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Partition } from '../../base/partition.js';
+import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Partition } from '../../base/partition.ts';
 
 /**
  * Publishes events that must not be lost. A _sink_ is a stream, bridge or rule whose patterns match the event's topic.

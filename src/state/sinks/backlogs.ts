@@ -1,15 +1,15 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { sleep } from '../../base/time/waiting.js';
-import type { NodeHealth } from '../../host/node-health.js';
-import type { Registry } from '../registry/api.js';
-import type { BacklogBatch, BacklogEvent, BacklogStreams } from './api.js';
-import { backlogToSinkId, sinkIdToBacklog } from './api/backlog-names.js';
-import { backlogPath, type BacklogState, sinksRoot } from './sink-entry.js';
-import type { SinkList } from './sink-list.js';
-import type { Delivery, StuckDiagnosis } from './sink-queue.js';
-import type { UnacceptedEvents } from './sinks-contract.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { Registry } from '../registry/api.ts';
+import type { BacklogBatch, BacklogEvent, BacklogStreams } from './api.ts';
+import { backlogToSinkId, sinkIdToBacklog } from './api/backlog-names.ts';
+import { backlogPath, type BacklogState, sinksRoot } from './sink-entry.ts';
+import type { SinkList } from './sink-list.ts';
+import type { Delivery, StuckDiagnosis } from './sink-queue.ts';
+import type { UnacceptedEvents } from './sinks-contract.ts';
 
 export interface BacklogsDeps {
   readonly registry: () => Pick<Registry, 'commit'>;

@@ -1,4 +1,4 @@
-import { after, type Clock, setSharedTimer } from '../../base/clock.js';
+import { after, type Clock, setSharedTimer } from '../../base/clock.ts';
 
 /**
  * The default interval between beats, which applies while the node has spare CPU time. At 1,000 simulated reports per

@@ -1,6 +1,6 @@
-import { textToBytes } from '../../base/text.js';
-import type { NodeEnvironment } from '../../host/environment.js';
-import { bytesToHex } from '../../io/storage/machine/log-id.js';
+import { textToBytes } from '../../base/text.ts';
+import type { NodeEnvironment } from '../../host/environment.ts';
+import { bytesToHex } from '../../io/storage/machine/log-id.ts';
 
 /**
  * Generates the ids of durably published events. A node retries a delivery with the same id, so the receiving stream,

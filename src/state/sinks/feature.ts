@@ -1,9 +1,9 @@
-import { replicationOptionOf } from '../../host/replication-factor.js';
-import { defineFeature, extend, type Feature, type FeatureHost, type RunningFeature } from '../../host/feature.js';
-import { tenantParts } from '../../host/tenant-part.js';
-import { replicationCapability } from '../../host/member-traits.js';
-import { registry } from '../registry/feature.js';
-import { detectMissingReplication } from './api/missing-replication.js';
+import { replicationOptionOf } from '../../host/replication-factor.ts';
+import { defineFeature, extend, type Feature, type FeatureHost, type RunningFeature } from '../../host/feature.ts';
+import { tenantParts } from '../../host/tenant-part.ts';
+import { replicationCapability } from '../../host/member-traits.ts';
+import { registry } from '../registry/feature.ts';
+import { detectMissingReplication } from './api/missing-replication.ts';
 
 /**
  * Delivers events that need an acknowledgement, such as device reports, to their *sinks*: the streams, bridges and
@@ -15,8 +15,8 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   name: 'takers',
   uses: [registry],
   stops: 'last',
-  load: () => import('./start.js'),
-  extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
+  load: () => import('./start.ts'),
+  extensions: [extend(tenantParts, () => import('./tenant-part.ts'))],
   onJoined: async (host) => {
     detectMissingReplication(host);
     if (replicationOptionOf(host) !== undefined) await host.use(sinks);

@@ -1,7 +1,7 @@
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import { atGrid } from '../../base/time/grid.js';
-import type { SenderPace } from './api.js';
-import { beatMs } from './beat.js';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import { atGrid } from '../../base/time/grid.ts';
+import type { SenderPace } from './api.ts';
+import { beatMs } from './beat.ts';
 
 // A report *lingers* when it is held back for a larger batch; see `Linger`. The node option `lingerMax` is the longest
 // allowed delay. A report has its *outcome* when it is stored or has failed. The constants were tuned together

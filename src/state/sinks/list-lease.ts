@@ -1,13 +1,13 @@
-import { ClusterError } from '../../base/errors.js';
-import { Listeners } from '../../base/listeners.js';
-import { nextOnGrid } from '../../base/time/grid.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { outageMs } from '../../host/readiness.js';
-import { sinkId } from './sink-entry.js';
-import type { TopicSinks } from './sink-index.js';
-import type { SinkList } from './sink-list.js';
-import type { OnDelivered } from './sink-queue.js';
+import { ClusterError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import { nextOnGrid } from '../../base/time/grid.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { outageMs } from '../../host/readiness.ts';
+import { sinkId } from './sink-entry.ts';
+import type { TopicSinks } from './sink-index.ts';
+import type { SinkList } from './sink-list.ts';
+import type { OnDelivered } from './sink-queue.ts';
 
 export interface ListLeaseDeps {
   readonly host: FeatureHost;

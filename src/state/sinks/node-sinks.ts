@@ -42,22 +42,22 @@
  * docs/internals/report.md follows a report from the socket to its acknowledgement, and lists the invariants.
  */
 
-import { assert } from '../../base/assert.js';
-import { ClusterError } from '../../base/errors.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { onGrid } from '../../base/time/grid.js';
-import { sleep } from '../../base/time/waiting.js';
-import type { PublishOptions } from '../../cluster/bus/api.js';
-import { byTag, findMissingCapability } from '../../host/capabilities.js';
-import { healthOf } from '../../host/node-health.js';
-import { replicationOptionOf } from '../../host/replication-factor.js';
-import { dataOwnersOf } from '../../host/data-owners.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { addReadinessCheck } from '../../host/readiness.js';
-import { bytesToHex } from '../../io/storage/machine/log-id.js';
-import type { Registry } from '../registry/api.js';
-import { watchLostNodes } from '../registry/api/lost-nodes.js';
-import { registry } from '../registry/feature.js';
+import { assert } from '../../base/assert.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import type { PublishOptions } from '../../cluster/bus/api.ts';
+import { byTag, findMissingCapability } from '../../host/capabilities.ts';
+import { healthOf } from '../../host/node-health.ts';
+import { replicationOptionOf } from '../../host/replication-factor.ts';
+import { dataOwnersOf } from '../../host/data-owners.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { addReadinessCheck } from '../../host/readiness.ts';
+import { bytesToHex } from '../../io/storage/machine/log-id.ts';
+import type { Registry } from '../registry/api.ts';
+import { watchLostNodes } from '../registry/api/lost-nodes.ts';
+import { registry } from '../registry/feature.ts';
 import type {
   Claim,
   KeepOptions,
@@ -72,20 +72,20 @@ import type {
   SinkRole,
   Sinks,
   TopicMemo,
-} from './api.js';
-import { explainStuckSink, findAwaitedWarning } from './sink-warnings.js';
-import { Backlogs } from './backlogs.js';
-import { EventIds } from './event-ids.js';
-import { ListLease } from './list-lease.js';
-import { OwnSinks } from './own-sinks.js';
-import { awaitedRoot, type SinkEntry, sinkId } from './sink-entry.js';
-import { leaseMs, SinkList } from './sink-list.js';
-import { SinkListStore } from './sink-list-store.js';
-import { SinkPublisher } from './sink-publisher.js';
-import type { StuckDiagnosis } from './sink-queue.js';
-import { SinkReceiver } from './sink-receiver.js';
-import { SinkSender, type StreamAccess } from './sink-sender.js';
-import { backlogsTag, type SinksClient, sinksContract } from './sinks-contract.js';
+} from './api.ts';
+import { explainStuckSink, findAwaitedWarning } from './sink-warnings.ts';
+import { Backlogs } from './backlogs.ts';
+import { EventIds } from './event-ids.ts';
+import { ListLease } from './list-lease.ts';
+import { OwnSinks } from './own-sinks.ts';
+import { awaitedRoot, type SinkEntry, sinkId } from './sink-entry.ts';
+import { leaseMs, SinkList } from './sink-list.ts';
+import { SinkListStore } from './sink-list-store.ts';
+import { SinkPublisher } from './sink-publisher.ts';
+import type { StuckDiagnosis } from './sink-queue.ts';
+import { SinkReceiver } from './sink-receiver.ts';
+import { SinkSender, type StreamAccess } from './sink-sender.ts';
+import { backlogsTag, type SinksClient, sinksContract } from './sinks-contract.ts';
 
 /**
  * The lifecycle of `NodeSinks`.

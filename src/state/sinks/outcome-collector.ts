@@ -1,8 +1,8 @@
-import type { ConfirmReport, Receipt } from '../../cluster/bus/api.js';
-import { ClusterError } from '../../base/errors.js';
-import { isBadMessage } from '../../base/failures.js';
-import { Pending } from '../../base/pending.js';
-import type { KeepOutcome } from './api.js';
+import type { ConfirmReport, Receipt } from '../../cluster/bus/api.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { isBadMessage } from '../../base/failures.ts';
+import { Pending } from '../../base/pending.ts';
+import type { KeepOutcome } from './api.ts';
 
 /**
  * Decides whether one event, such as a device report, is acknowledged. It combines the result of the bus with those of

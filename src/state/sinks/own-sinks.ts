@@ -1,12 +1,12 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { Pending } from '../../base/pending.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import type { Registry } from '../registry/api.js';
-import type { RegistryCondition, RegistryWrite } from '../registry/api/registry-backend.js';
-import { nameToPath } from '../registry/api/registry-checks.js';
-import type { Claim, SinkClaim } from './api.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { Pending } from '../../base/pending.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import type { Registry } from '../registry/api.ts';
+import type { RegistryCondition, RegistryWrite } from '../registry/api/registry-backend.ts';
+import { nameToPath } from '../registry/api/registry-checks.ts';
+import type { Claim, SinkClaim } from './api.ts';
 import {
   awaitedRoot,
   earlierRoot,
@@ -16,8 +16,8 @@ import {
   sinkId,
   sinksRoot,
   toAwaited,
-} from './sink-entry.js';
-import { type SinkSnapshot, leaseMs, type SinkList } from './sink-list.js';
+} from './sink-entry.ts';
+import { type SinkSnapshot, leaseMs, type SinkList } from './sink-list.ts';
 
 export interface OwnSinksDeps {
   readonly self: string;

@@ -3,10 +3,10 @@
  * is acknowledged. The list also has the state of each *backlog*, a stream that stores the events of a stuck rule or
  * bridge. In stored names, a sink is a `taker`.
  */
-import { readField } from '../../base/errors.js';
-import { measurePattern } from '../../base/topic.js';
-import { nameToPath } from '../registry/api/registry-checks.js';
-import type { Sink, SinkRole } from './api.js';
+import { readField } from '../../base/errors.ts';
+import { measurePattern } from '../../base/topic.ts';
+import { nameToPath } from '../registry/api/registry-checks.ts';
+import type { Sink, SinkRole } from './api.ts';
 
 /**
  * Root key of the sinks in the registry. Every change below it also rewrites it, so one read shows whether anything has

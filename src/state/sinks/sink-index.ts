@@ -1,8 +1,8 @@
-import type { Bypassed } from '../../cluster/bus/bypass.js';
-import { TopicTrie } from '../../cluster/bus/machine/topic-trie.js';
-import { findTopicPartition, type Partition } from '../../base/partition.js';
-import { parsePattern, type TopicPattern } from '../../base/topic.js';
-import { type SinkEntry, subscriptionId } from './sink-entry.js';
+import type { Bypassed } from '../../cluster/bus/bypass.ts';
+import { TopicTrie } from '../../cluster/bus/machine/topic-trie.ts';
+import { findTopicPartition, type Partition } from '../../base/partition.ts';
+import { parsePattern, type TopicPattern } from '../../base/topic.ts';
+import { type SinkEntry, subscriptionId } from './sink-entry.ts';
 
 /**
  * The sinks of one topic. The inherited `groups` and `subscriptions` name their bus subscriptions, which the bus must

@@ -1,11 +1,11 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { readField } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { createExemptTable } from '../../io/storage/state/exempt-table.js';
-import type { StateStore } from '../../io/storage/state-store.js';
-import { entryToText, type SinkEntry, textToEntry, toAwaited } from './sink-entry.js';
-import type { SinkSnapshot } from './sink-list.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { readField } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { createExemptTable } from '../../io/storage/state/exempt-table.ts';
+import type { StateStore } from '../../io/storage/state-store.ts';
+import { entryToText, type SinkEntry, textToEntry, toAwaited } from './sink-entry.ts';
+import type { SinkSnapshot } from './sink-list.ts';
 
 export interface SinkListStoreDeps {
   readonly store: StateStore;

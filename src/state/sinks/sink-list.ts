@@ -1,10 +1,10 @@
-import { isHistoryRecordTopic, namesHistoryTopics } from '../../cluster/bus/followers.js';
-import type { Clock } from '../../base/clock.js';
-import { Listeners } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { waitFor } from '../../base/time/waiting.js';
-import type { Registry } from '../registry/api.js';
-import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
+import { isHistoryRecordTopic, namesHistoryTopics } from '../../cluster/bus/followers.ts';
+import type { Clock } from '../../base/clock.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { waitFor } from '../../base/time/waiting.ts';
+import type { Registry } from '../registry/api.ts';
+import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.ts';
 import {
   type BacklogState,
   findBacklogId,
@@ -15,8 +15,8 @@ import {
   textToBacklogState,
   textToEntry,
   toAwaited,
-} from './sink-entry.js';
-import { SinkIndex, type TopicSinks } from './sink-index.js';
+} from './sink-entry.ts';
+import { SinkIndex, type TopicSinks } from './sink-index.ts';
 
 /**
  * How long a node trusts its list after it has queried the registry. A new sink therefore waits at most this long for a

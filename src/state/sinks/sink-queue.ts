@@ -6,16 +6,16 @@
  * its rules share a *step quota*, a limit on the rate at which they execute.
  */
 
-import { isBusyRefusal } from '../../base/busy-refusal.js';
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import { type Live, LiveList } from '../../base/collections/live-list.js';
-import { ClusterError, readField, withoutCode } from '../../base/errors.js';
-import { isBadMessage } from '../../base/failures.js';
-import { findTenant } from '../../base/tenant-names.js';
-import { onGrid } from '../../base/time/grid.js';
-import { tenantWaitingMax } from '../../cluster/access/tenant-waiting.js';
-import type { NodeHealth } from '../../host/node-health.js';
-import type { SinkEvent, DeliveryCallbacks, StreamDelivery } from './api.js';
+import { isBusyRefusal } from '../../base/busy-refusal.ts';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import { type Live, LiveList } from '../../base/collections/live-list.ts';
+import { ClusterError, readField, withoutCode } from '../../base/errors.ts';
+import { isBadMessage } from '../../base/failures.ts';
+import { findTenant } from '../../base/tenant-names.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import { tenantWaitingMax } from '../../cluster/access/tenant-waiting.ts';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { SinkEvent, DeliveryCallbacks, StreamDelivery } from './api.ts';
 
 /** Called once when a delivery ends. Without an error, the sink has the event or has been removed. */
 export type OnDelivered = (error?: ClusterError) => void;

@@ -1,16 +1,16 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, readField, withoutCode } from '../../base/errors.js';
-import { isBadMessage } from '../../base/failures.js';
-import type { Logger } from '../../base/logger.js';
-import { findBusTenant } from '../../base/tenant-names.js';
-import { endTurnWith } from '../../base/time/slices.js';
-import { endsInTime } from '../../base/time/waiting.js';
-import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
-import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
-import type { SinkEvent } from './api.js';
-import { failAll } from './backlogs.js';
-import type { OwnSinks } from './own-sinks.js';
-import type { UnacceptedEvents } from './sinks-contract.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, readField, withoutCode } from '../../base/errors.ts';
+import { isBadMessage } from '../../base/failures.ts';
+import type { Logger } from '../../base/logger.ts';
+import { findBusTenant } from '../../base/tenant-names.ts';
+import { endTurnWith } from '../../base/time/slices.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
+import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.ts';
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.ts';
+import type { SinkEvent } from './api.ts';
+import { failAll } from './backlogs.ts';
+import type { OwnSinks } from './own-sinks.ts';
+import type { UnacceptedEvents } from './sinks-contract.ts';
 
 export interface SinkReceiverDeps {
   readonly self: string;

@@ -1,21 +1,21 @@
-import { ClusterError } from '../../base/errors.js';
-import { findBusTenant, findTenant } from '../../base/tenant-names.js';
-import { tenantWaitingOf } from '../../cluster/access/tenant-waiting.js';
-import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
-import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
-import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import type { CallOptions } from '../../cluster/rpc/service-types.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { BacklogEvent, SinkEvent, ServedStreams, DeliveryCallbacks } from './api.js';
-import { type Backlogs, failAll } from './backlogs.js';
-import type { EventIds } from './event-ids.js';
-import type { OwnSinks } from './own-sinks.js';
-import { type GroupSink, isGroupSink, type SinkEntry } from './sink-entry.js';
-import type { SinkList } from './sink-list.js';
-import { type Delivery, type StuckDiagnosis, SinkQueue, type SinkScheduling } from './sink-queue.js';
-import type { SinkReceiver } from './sink-receiver.js';
-import type { UnacceptedEvents, SinksClient } from './sinks-contract.js';
+import { ClusterError } from '../../base/errors.ts';
+import { findBusTenant, findTenant } from '../../base/tenant-names.ts';
+import { tenantWaitingOf } from '../../cluster/access/tenant-waiting.ts';
+import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.ts';
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.ts';
+import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.ts';
+import type { CallOptions } from '../../cluster/rpc/service-types.ts';
+import { healthOf } from '../../host/node-health.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { BacklogEvent, SinkEvent, ServedStreams, DeliveryCallbacks } from './api.ts';
+import { type Backlogs, failAll } from './backlogs.ts';
+import type { EventIds } from './event-ids.ts';
+import type { OwnSinks } from './own-sinks.ts';
+import { type GroupSink, isGroupSink, type SinkEntry } from './sink-entry.ts';
+import type { SinkList } from './sink-list.ts';
+import { type Delivery, type StuckDiagnosis, SinkQueue, type SinkScheduling } from './sink-queue.ts';
+import type { SinkReceiver } from './sink-receiver.ts';
+import type { UnacceptedEvents, SinksClient } from './sinks-contract.ts';
 
 /**
  * Access to streams and backlogs. It exists only after the feature `streams` has started, which happens after the

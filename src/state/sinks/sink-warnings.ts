@@ -2,9 +2,9 @@
  * Explains to the operator why device reports are not acknowledged. A report waits for each *sink*, which is a stream,
  * rule or bridge that selects its topic, so one sink that is down or stuck holds back all those devices.
  */
-import type { Concern } from '../../host/node-health.js';
-import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
-import type { StuckDiagnosis } from './sink-queue.js';
+import type { Concern } from '../../host/node-health.ts';
+import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.ts';
+import type { StuckDiagnosis } from './sink-queue.ts';
 
 const namesMax = 5;
 

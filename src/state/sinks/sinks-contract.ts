@@ -1,6 +1,6 @@
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import type { SinkEvent } from './api.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
+import type { SinkEvent } from './api.ts';
 
 /** The events of a batch that a sink has not accepted, by their indexes in the batch. */
 export interface UnacceptedEvents {

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import type { BusEvent } from '../../cluster/bus/api.js';
-import type { Resolved } from '../../config/field.js';
-import type { ClusterError } from '../../base/errors.js';
+import type { BusEvent } from '../../cluster/bus/api.ts';
+import type { Resolved } from '../../config/field.ts';
+import type { ClusterError } from '../../base/errors.ts';
 import type {
   ConsumerOptions,
   retentionFields,
@@ -9,10 +9,10 @@ import type {
   streamFields,
   StreamSettings,
   StreamStart,
-} from './options.js';
-import type { Duration } from '../../config/units.js';
+} from './options.ts';
+import type { Duration } from '../../config/units.ts';
 
-export type { ConsumerOptions, StreamSettings } from './options.js';
+export type { ConsumerOptions, StreamSettings } from './options.ts';
 
 /**
  * Streams record events, so that programs can read past events and then follow new ones. All nodes that define the same

@@ -1,10 +1,10 @@
-import { ClusterError } from '../../base/errors.js';
-import { headersBytesMax, headersMax } from '../../base/limits.js';
-import { checkInteger, checkObject, checkOptionNames, optionError } from '../../base/option-checks.js';
-import { isWellFormed, utf8Length } from '../../base/text.js';
-import { findTopicError } from '../../base/topic.js';
-import { recordNameBytesMax } from './machine/record-head.js';
-import type { AppendOptions } from './api.js';
+import { ClusterError } from '../../base/errors.ts';
+import { headersBytesMax, headersMax } from '../../base/limits.ts';
+import { checkInteger, checkObject, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { isWellFormed, utf8Length } from '../../base/text.ts';
+import { findTopicError } from '../../base/topic.ts';
+import { recordNameBytesMax } from './machine/record-head.ts';
+import type { AppendOptions } from './api.ts';
 
 const optionNames: ReadonlySet<string> = new Set<keyof AppendOptions>(['topic', 'id', 'expect', 'headers', 'key']);
 

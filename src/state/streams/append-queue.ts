@@ -1,12 +1,12 @@
-import type { CancelTimer } from '../../base/clock.js';
-import { markAsMayHaveRun, ClusterError, readField } from '../../base/errors.js';
-import { classifyFailure, type FailureClass, isFailover, isTransient } from '../../base/failures.js';
-import { onGrid } from '../../base/time/grid.js';
-import { mayRetry, retry, type RetryPlan } from '../../base/time/retry.js';
-import type { DeliveryCallbacks } from '../sinks/api.js';
-import type { AppendReceipt } from './api.js';
-import type { NodeStreamParts } from './stream-context.js';
-import type { AppendResult, AppendHints, NewRecord } from './stream-host.js';
+import type { CancelTimer } from '../../base/clock.ts';
+import { markAsMayHaveRun, ClusterError, readField } from '../../base/errors.ts';
+import { classifyFailure, type FailureClass, isFailover, isTransient } from '../../base/failures.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import { mayRetry, retry, type RetryPlan } from '../../base/time/retry.ts';
+import type { DeliveryCallbacks } from '../sinks/api.ts';
+import type { AppendReceipt } from './api.ts';
+import type { NodeStreamParts } from './stream-context.ts';
+import type { AppendResult, AppendHints, NewRecord } from './stream-host.ts';
 
 /** Maximum number of records in one call to the leader. `bytesMax` limits their total size. */
 const recordsMax = 4096;

@@ -1,12 +1,12 @@
-import { ClusterError } from '../../base/errors.js';
-import { toHeapBytes } from '../../base/heap-bytes.js';
-import type { BacklogBatch, BacklogEvent, BacklogStreams } from '../sinks/api.js';
-import { backlogToSinkId } from '../sinks/api/backlog-names.js';
-import type { StreamDefinition, StreamGap, Streams } from './api.js';
-import type { HostedStream } from './hosted-stream.js';
-import type { LocalStreams } from './local-streams.js';
-import type { LocalStreamsParts } from './stream-context.js';
-import type { StreamHost } from './stream-host.js';
+import { ClusterError } from '../../base/errors.ts';
+import { toHeapBytes } from '../../base/heap-bytes.ts';
+import type { BacklogBatch, BacklogEvent, BacklogStreams } from '../sinks/api.ts';
+import { backlogToSinkId } from '../sinks/api/backlog-names.ts';
+import type { StreamDefinition, StreamGap, Streams } from './api.ts';
+import type { HostedStream } from './hosted-stream.ts';
+import type { LocalStreams } from './local-streams.ts';
+import type { LocalStreamsParts } from './stream-context.ts';
+import type { StreamHost } from './stream-host.ts';
 
 /** The part of `NodeStreams` that backlogs use. */
 export interface BacklogHost extends Pick<Streams, 'define' | 'open' | 'remove'> {

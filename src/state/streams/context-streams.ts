@@ -1,6 +1,6 @@
-import { withoutMeta } from '../../cluster/rpc/context-meta.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { EventStream, Streams } from './api.js';
+import { withoutMeta } from '../../cluster/rpc/context-meta.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { EventStream, Streams } from './api.ts';
 
 /**
  * Wraps `Streams` for use by programs, so that the context of the current call or event travels with what they append

@@ -1,13 +1,13 @@
-import type { CancelTimer } from '../../base/clock.js';
-import { errorText, withoutCode } from '../../base/errors.js';
-import { onGrid } from '../../base/time/grid.js';
-import { dataOwnersOf } from '../../host/data-owners.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { RunningResource } from '../../host/resource-kind.js';
-import { formatValue } from './definition.js';
-import type { NodeStreams } from './node-streams.js';
-import { partitionOf } from './replication-settings.js';
-import type { StreamPlace } from './stream-directory.js';
+import type { CancelTimer } from '../../base/clock.ts';
+import { errorText, withoutCode } from '../../base/errors.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import { dataOwnersOf } from '../../host/data-owners.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { RunningResource } from '../../host/resource-kind.ts';
+import { formatValue } from './definition.ts';
+import type { NodeStreams } from './node-streams.ts';
+import { partitionOf } from './replication-settings.ts';
+import type { StreamPlace } from './stream-directory.ts';
 
 interface DeclaredStream {
   readonly define: () => Promise<unknown>;

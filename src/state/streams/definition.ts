@@ -3,14 +3,14 @@
  * definition says what a stream records and how long it retains it. A stream with `partitions` is stored as one stream
  * for each partition, and together these form a *group*. `sources` are other streams whose records it collects.
  */
-import { ClusterError } from '../../base/errors.js';
-import { optionError, withoutUndefined } from '../../base/option-checks.js';
-import { type Partition, partitionName, partitionsMax } from '../../base/partition.js';
-import { read } from '../../config/read.js';
-import type { LogOptions } from '../../io/storage/log.js';
-import type { StreamDefinition, StreamRetention } from './api.js';
-import { partitionOf, resolveReplication, syncOf } from './replication-settings.js';
-import { streamFields, streamName, type StreamSettings } from './options.js';
+import { ClusterError } from '../../base/errors.ts';
+import { optionError, withoutUndefined } from '../../base/option-checks.ts';
+import { type Partition, partitionName, partitionsMax } from '../../base/partition.ts';
+import { read } from '../../config/read.ts';
+import type { LogOptions } from '../../io/storage/log.ts';
+import type { StreamDefinition, StreamRetention } from './api.ts';
+import { partitionOf, resolveReplication, syncOf } from './replication-settings.ts';
+import { streamFields, streamName, type StreamSettings } from './options.ts';
 
 /** Throws `invalid-options` unless `name` is a valid name of a stream or a consumer. */
 export function checkStreamName(what: string, name: unknown): void {

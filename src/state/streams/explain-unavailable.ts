@@ -3,13 +3,13 @@
  * stream, and full disks can leave it without one just when the operator looks for the stream that has filled them. So
  * the size comes from the files of its replicas.
  */
-import type { FeatureHost } from '../../host/feature.js';
-import { listNames } from '../../host/node-health.js';
-import { nodesOf } from '../../host/operations/call-nodes.js';
-import type { StreamInfo } from './api.js';
-import { logName } from './definition.js';
-import { isDiskFull } from './replication/disk-monitor.js';
-import { type StreamFiles, streamContract } from './stream-contract.js';
+import type { FeatureHost } from '../../host/feature.ts';
+import { listNames } from '../../host/node-health.ts';
+import { nodesOf } from '../../host/operations/call-nodes.ts';
+import type { StreamInfo } from './api.ts';
+import { logName } from './definition.ts';
+import { isDiskFull } from './replication/disk-monitor.ts';
+import { type StreamFiles, streamContract } from './stream-contract.ts';
 
 /** A node that has files of a stream. */
 interface Replica {

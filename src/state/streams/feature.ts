@@ -2,14 +2,14 @@
  * Declares the feature `streams`. A stream records events on disk, so that programs can read them later. A consumer is
  * a reader whose position is stored.
  */
-import { createLazyMethods } from '../../host/lazy-methods.js';
-import { defineFeature, extend, type Feature } from '../../host/feature.js';
-import { tenantParts } from '../../host/tenant-part.js';
-import { placement } from '../placement/feature.js';
-import { registry } from '../registry/feature.js';
-import { sinks } from '../sinks/feature.js';
-import type { Streams } from './api.js';
-import type { RunningStreams, StreamsHostOptions } from './start.js';
+import { createLazyMethods } from '../../host/lazy-methods.ts';
+import { defineFeature, extend, type Feature } from '../../host/feature.ts';
+import { tenantParts } from '../../host/tenant-part.ts';
+import { placement } from '../placement/feature.ts';
+import { registry } from '../registry/feature.ts';
+import { sinks } from '../sinks/feature.ts';
+import type { Streams } from './api.ts';
+import type { RunningStreams, StreamsHostOptions } from './start.ts';
 
 /** Recorded events and their consumers. */
 export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = defineFeature({
@@ -17,11 +17,11 @@ export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = def
   uses: [sinks, registry, placement],
   stops: 'storage',
   startsWhileDraining: true,
-  load: () => import('./start.js'),
-  kinds: () => import('./kinds.js'),
-  documents: () => import('./kinds.js'),
-  operations: () => import('./operations.js'),
-  extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
+  load: () => import('./start.ts'),
+  kinds: () => import('./kinds.ts'),
+  documents: () => import('./kinds.ts'),
+  operations: () => import('./operations.ts'),
+  extensions: [extend(tenantParts, () => import('./tenant-part.ts'))],
   api: (host) =>
     createLazyMethods(
       async (): Promise<Streams> => (await host.use(streams)).streams,

@@ -1,10 +1,10 @@
-import type { Clock } from '../../base/clock.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { onGrid } from '../../base/time/grid.js';
-import type { Claim, Sinks } from '../sinks/api.js';
-import { partitionOf } from './replication-settings.js';
-import type { StreamDirectory, StreamPlace } from './stream-directory.js';
+import type { Clock } from '../../base/clock.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import type { Claim, Sinks } from '../sinks/api.ts';
+import { partitionOf } from './replication-settings.ts';
+import type { StreamDirectory, StreamPlace } from './stream-directory.ts';
 
 const pollIntervalMs = 1000;
 

@@ -1,9 +1,9 @@
-import { ClusterError } from '../../base/errors.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { NewBatch, RecordBatch } from '../../io/storage/log.js';
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import type { StateTable } from '../../io/storage/state-store.js';
-import type { StreamDefinition, StreamInfo } from './api.js';
+import { ClusterError } from '../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { NewBatch, RecordBatch } from '../../io/storage/log.ts';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import type { StateTable } from '../../io/storage/state-store.ts';
+import type { StreamDefinition, StreamInfo } from './api.ts';
 import {
   allTopics,
   completeSettings,
@@ -12,29 +12,29 @@ import {
   matchesAllTopics,
   type StoredSettings,
   withoutHistory,
-} from './consumers/consumer-options.js';
+} from './consumers/consumer-options.ts';
 import {
   addProgress,
   truncateProgress,
   findAddedTopics,
   findResumeSequence,
   planAddedTopics,
-} from './consumers/earlier-topics.js';
-import { TrimHold, trimHoldKey } from './consumers/trim-hold.js';
-import { ConsumerCoordinator } from './consumers/consumer-coordinator.js';
-import { formatValue } from './definition.js';
-import { BeatJoin } from './replication/beat-join.js';
-import { partitionOf, syncOf, toPublicDefinition } from './replication-settings.js';
-import { readRecordHead } from './machine/record-head.js';
-import type { LocalStreamsParts, StreamState } from './stream-context.js';
-import { type LogGeneration, LogGenerations } from './generations/log-generations.js';
-import { createFilter, findStart, LogSource } from './reading/log-source.js';
-import type { StartPoint } from './reading/start-point.js';
-import type { EarlyFeed } from './recorder-feed.js';
-import { consumerStateToBytes, notesKey, reasonLengthMax, reasonsKey } from './machine/consumer-state.js';
-import { storedOrUnknown } from './stored-or-unknown.js';
-import { createLostMarker } from './lost-marker.js';
-import { Origins } from './origins.js';
+} from './consumers/earlier-topics.ts';
+import { TrimHold, trimHoldKey } from './consumers/trim-hold.ts';
+import { ConsumerCoordinator } from './consumers/consumer-coordinator.ts';
+import { formatValue } from './definition.ts';
+import { BeatJoin } from './replication/beat-join.ts';
+import { partitionOf, syncOf, toPublicDefinition } from './replication-settings.ts';
+import { readRecordHead } from './machine/record-head.ts';
+import type { LocalStreamsParts, StreamState } from './stream-context.ts';
+import { type LogGeneration, LogGenerations } from './generations/log-generations.ts';
+import { createFilter, findStart, LogSource } from './reading/log-source.ts';
+import type { StartPoint } from './reading/start-point.ts';
+import type { EarlyFeed } from './recorder-feed.ts';
+import { consumerStateToBytes, notesKey, reasonLengthMax, reasonsKey } from './machine/consumer-state.ts';
+import { storedOrUnknown } from './stored-or-unknown.ts';
+import { createLostMarker } from './lost-marker.ts';
+import { Origins } from './origins.ts';
 import type {
   ChunkSource,
   ConsumerRequest,
@@ -43,12 +43,12 @@ import type {
   NewRecord,
   ReadRequest,
   Transfer,
-} from './stream-host.js';
-import type { Reading } from './limited-series.js';
-import { StreamCounts } from './stream-counts.js';
-import type { StreamLeader } from './stream-leader.js';
-import { StreamRecorder } from './stream-recorder.js';
-import { readRestoredMs } from '../../host/restore-note.js';
+} from './stream-host.ts';
+import type { Reading } from './limited-series.ts';
+import { StreamCounts } from './stream-counts.ts';
+import type { StreamLeader } from './stream-leader.ts';
+import { StreamRecorder } from './stream-recorder.ts';
+import { readRestoredMs } from '../../host/restore-note.ts';
 
 /**
  * Appends a record that a consumer could not handle to a dead-letter stream. `source` is the definition of the original

@@ -1,14 +1,14 @@
-import { limitPatterns } from '../../cluster/access/pattern-size.js';
-import { toClusterPatterns } from '../../cluster/access/tenant-bus.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
+import { limitPatterns } from '../../cluster/access/pattern-size.ts';
+import { toClusterPatterns } from '../../cluster/access/tenant-bus.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
 import type {
   DataLoss,
   DocumentChange,
   DocumentKind,
   ResourceDocument,
   ResourceKind,
-} from '../../host/resource-kind.js';
+} from '../../host/resource-kind.ts';
 import {
   checkDefinition,
   checkGroupName,
@@ -17,18 +17,18 @@ import {
   checkStreamName,
   formatValue,
   readDefinition,
-} from './definition.js';
-import type { FeatureHost, FeatureRef } from '../../host/feature.js';
-import { readDocument } from '../../config/read.js';
-import type { NodeStreams } from './node-streams.js';
-import { streamFields, type StreamSettings } from './options.js';
-import { checkTenantCapacity } from './capacity/tenant-capacity.js';
-import { checkTenantPatterns, checkTenantStream, checkTenantStreamCount, toClusterStream } from './tenant-calls.js';
-import { DeclaredStreams } from './declared-streams.js';
-import { findRetentionLoss } from './api/retention-loss.js';
-import type { StreamDefinition } from './api.js';
-import { toPublicDefinition } from './replication-settings.js';
-import { withoutUndefined } from '../../base/option-checks.js';
+} from './definition.ts';
+import type { FeatureHost, FeatureRef } from '../../host/feature.ts';
+import { readDocument } from '../../config/read.ts';
+import type { NodeStreams } from './node-streams.ts';
+import { streamFields, type StreamSettings } from './options.ts';
+import { checkTenantCapacity } from './capacity/tenant-capacity.ts';
+import { checkTenantPatterns, checkTenantStream, checkTenantStreamCount, toClusterStream } from './tenant-calls.ts';
+import { DeclaredStreams } from './declared-streams.ts';
+import { findRetentionLoss } from './api/retention-loss.ts';
+import type { StreamDefinition } from './api.ts';
+import { toPublicDefinition } from './replication-settings.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 

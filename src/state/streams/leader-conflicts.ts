@@ -1,13 +1,13 @@
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { retryPauseMs } from '../../base/time/retry.js';
-import type { StreamDefinition } from './api.js';
-import { checkSameDefinition } from './definition.js';
-import { findGenerationFork } from './generations/log-generations.js';
-import type { LocalStreams } from './local-streams.js';
-import { outranks, type StreamDirectory, type StreamPlace } from './stream-directory.js';
-import type { StreamHost } from './stream-host.js';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { retryPauseMs } from '../../base/time/retry.ts';
+import type { StreamDefinition } from './api.ts';
+import { checkSameDefinition } from './definition.ts';
+import { findGenerationFork } from './generations/log-generations.ts';
+import type { LocalStreams } from './local-streams.ts';
+import { outranks, type StreamDirectory, type StreamPlace } from './stream-directory.ts';
+import type { StreamHost } from './stream-host.ts';
 
 export interface LeaderConflictsParts {
   readonly self: string;

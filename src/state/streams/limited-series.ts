@@ -1,5 +1,5 @@
-import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
-import type { Labels } from '../../io/metrics/declared-metric.js';
+import type { MetricLabels, Metrics } from '../../io/metrics/api.ts';
+import type { Labels } from '../../io/metrics/declared-metric.ts';
 
 /** A sample of the metrics of one stream or consumer. */
 export interface Reading<Label extends string = string> {

@@ -1,15 +1,15 @@
-import { ClusterError } from '../../base/errors.js';
-import type { Unlisten } from '../../base/listeners.js';
-import { createSerializer } from '../../base/time/serializer.js';
-import type { ReplicationFactor } from '../../host/replication-factor.js';
-import { consumersOf } from '../../host/running-consumers.js';
-import type { Log } from '../../io/storage/log.js';
-import type { StateTable } from '../../io/storage/state-store.js';
-import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
-import type { ReceivedRecord } from './machine/packed-records.js';
-import { checkSameDefinition, logName, formatValue, toLogOptions } from './definition.js';
-import type { ReplicatedStorage, LocalStreamsParts, ReplicatedStreamManager } from './stream-context.js';
-import { type AppendDeadLetter, HostedStream } from './hosted-stream.js';
+import { ClusterError } from '../../base/errors.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import { createSerializer } from '../../base/time/serializer.ts';
+import type { ReplicationFactor } from '../../host/replication-factor.ts';
+import { consumersOf } from '../../host/running-consumers.ts';
+import type { Log } from '../../io/storage/log.ts';
+import type { StateTable } from '../../io/storage/state-store.ts';
+import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.ts';
+import type { ReceivedRecord } from './machine/packed-records.ts';
+import { checkSameDefinition, logName, formatValue, toLogOptions } from './definition.ts';
+import type { ReplicatedStorage, LocalStreamsParts, ReplicatedStreamManager } from './stream-context.ts';
+import { type AppendDeadLetter, HostedStream } from './hosted-stream.ts';
 import {
   awaitsStrict,
   checkChangeable,
@@ -21,10 +21,10 @@ import {
   partitionOf,
   resolveReplication,
   withoutReplication,
-} from './replication-settings.js';
-import { ClosedStreams } from './opening/closed-streams.js';
-import { LostDefinitions } from './opening/lost-definitions.js';
-import { openStream } from './opening/open-stream.js';
+} from './replication-settings.ts';
+import { ClosedStreams } from './opening/closed-streams.ts';
+import { LostDefinitions } from './opening/lost-definitions.ts';
+import { openStream } from './opening/open-stream.ts';
 import {
   findRow,
   heldTable,
@@ -33,13 +33,13 @@ import {
   streamsTable,
   tryWriteRow,
   writeRow,
-} from './opening/stream-rows.js';
-import { PausedFeed } from './paused-feed.js';
-import { raiseDefinition } from './raise-definition.js';
-import { LogSource } from './reading/log-source.js';
-import type { StartPoint } from './reading/start-point.js';
-import type { EarlyFeed } from './recorder-feed.js';
-import { reportMissingFiles } from './report-drops.js';
+} from './opening/stream-rows.ts';
+import { PausedFeed } from './paused-feed.ts';
+import { raiseDefinition } from './raise-definition.ts';
+import { LogSource } from './reading/log-source.ts';
+import type { StartPoint } from './reading/start-point.ts';
+import type { EarlyFeed } from './recorder-feed.ts';
+import { reportMissingFiles } from './report-drops.ts';
 import type {
   AppendResult,
   AppendHints,
@@ -52,14 +52,14 @@ import type {
   SourceInfo,
   Transfer,
   StreamHost,
-} from './stream-host.js';
-import { findLastTime } from './record-time.js';
-import { IndexCapacity } from './capacity/index-capacity.js';
-import { StreamCapacity } from './capacity/stream-capacity.js';
-import { Scheduler } from './scheduler.js';
-import { storedOrUnknown } from './stored-or-unknown.js';
-import { type LeaderParts, StreamLeader } from './stream-leader.js';
-import { StreamMetrics } from './stream-metrics.js';
+} from './stream-host.ts';
+import { findLastTime } from './record-time.ts';
+import { IndexCapacity } from './capacity/index-capacity.ts';
+import { StreamCapacity } from './capacity/stream-capacity.ts';
+import { Scheduler } from './scheduler.ts';
+import { storedOrUnknown } from './stored-or-unknown.ts';
+import { type LeaderParts, StreamLeader } from './stream-leader.ts';
+import { StreamMetrics } from './stream-metrics.ts';
 
 /**
  * Returns the progress of a stream's upload from this edge (a remote site) to its hub (the central cluster), and the

@@ -1,8 +1,8 @@
-import { emptyBytes } from '../../base/bytes.js';
-import type { RecordBatch } from '../../io/storage/log.js';
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { readRecordHead } from './machine/record-head.js';
-import type { NewRecord } from './stream-host.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { RecordBatch } from '../../io/storage/log.ts';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import { readRecordHead } from './machine/record-head.ts';
+import type { NewRecord } from './stream-host.ts';
 
 /** Creates the gap record that stands for `count` records of the log `logId` that will never arrive. */
 export function createLostMarker(logId: string, count: number, nowMs: number): NewRecord {

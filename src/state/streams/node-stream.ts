@@ -1,5 +1,5 @@
-import { ClusterError } from '../../base/errors.js';
-import { normalizeTopic } from '../../base/topic.js';
+import { ClusterError } from '../../base/errors.ts';
+import { normalizeTopic } from '../../base/topic.ts';
 import type {
   AppendOptions,
   AppendReceipt,
@@ -10,21 +10,21 @@ import type {
   StreamGap,
   StreamInfo,
   StreamReading,
-} from './api.js';
-import { messagingAttributes } from '../../io/metrics/tracing.js';
-import { AppendQueue } from './append-queue.js';
-import { checkAppendOptions } from './append-options.js';
-import { toSettings } from './consumers/consumer-options.js';
-import { checkStreamName } from './definition.js';
-import { checkAfter, findMergeGap } from './reading/check-last-event.js';
-import { EventReader } from './reading/event-reader.js';
-import type { NodeStreamParts } from './stream-context.js';
-import { NodeConsumer } from './consumers/node-consumer.js';
-import { PastReadings } from './reading/past-readings.js';
-import { Reading } from './reading/reading.js';
-import { ResumingSource } from './reading/resuming-source.js';
-import { toPatterns, toStartPoint } from './reading/start-point.js';
-import type { ChunkSource, NewRecord, ReadRequest } from './stream-host.js';
+} from './api.ts';
+import { messagingAttributes } from '../../io/metrics/tracing.ts';
+import { AppendQueue } from './append-queue.ts';
+import { checkAppendOptions } from './append-options.ts';
+import { toSettings } from './consumers/consumer-options.ts';
+import { checkStreamName } from './definition.ts';
+import { checkAfter, findMergeGap } from './reading/check-last-event.ts';
+import { EventReader } from './reading/event-reader.ts';
+import type { NodeStreamParts } from './stream-context.ts';
+import { NodeConsumer } from './consumers/node-consumer.ts';
+import { PastReadings } from './reading/past-readings.ts';
+import { Reading } from './reading/reading.ts';
+import { ResumingSource } from './reading/resuming-source.ts';
+import { toPatterns, toStartPoint } from './reading/start-point.ts';
+import type { ChunkSource, NewRecord, ReadRequest } from './stream-host.ts';
 
 /**
  * The handle of a stream without partitions, for a program on any node. It forwards each operation to the current

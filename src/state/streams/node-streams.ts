@@ -8,20 +8,20 @@
  * With replication, a stream that records topics also has a _sink entry_ in the registry, which makes the
  * acknowledgement of a device report wait until the stream has stored it.
  */
-import { findGivenMs } from '../../config/given-time.js';
-import { onAbort } from '../../base/abort-listener.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { type FailureClass, isFailover } from '../../base/failures.js';
-import { waitMaxMs } from '../../base/limits.js';
-import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.js';
-import type { Unlisten } from '../../base/listeners.js';
-import type { Logger } from '../../base/logger.js';
-import { partitionName } from '../../base/partition.js';
-import { findRendezvous } from '../../base/rendezvous.js';
-import { retry } from '../../base/time/retry.js';
-import { endsInTime, sleep, waitFor, waitUntil, within } from '../../base/time/waiting.js';
-import type { Codec } from '../../io/codec/api.js';
+import { findGivenMs } from '../../config/given-time.ts';
+import { onAbort } from '../../base/abort-listener.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { type FailureClass, isFailover } from '../../base/failures.ts';
+import { waitMaxMs } from '../../base/limits.ts';
+import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.ts';
+import type { Unlisten } from '../../base/listeners.ts';
+import type { Logger } from '../../base/logger.ts';
+import { partitionName } from '../../base/partition.ts';
+import { findRendezvous } from '../../base/rendezvous.ts';
+import { retry } from '../../base/time/retry.ts';
+import { endsInTime, sleep, waitFor, waitUntil, within } from '../../base/time/waiting.ts';
+import type { Codec } from '../../io/codec/api.ts';
 import type {
   EventStream,
   LaterOptions,
@@ -30,18 +30,18 @@ import type {
   StreamInfo,
   StreamOpenOptions,
   Streams,
-} from './api.js';
-import { ExclusiveTurns } from './consumers/exclusive-turns.js';
-import { isDiskError } from './replication/disk-monitor.js';
-import type { Sinks } from '../sinks/api.js';
-import { checkAppendOptions } from './append-options.js';
-import { AppendQueue, type StoreBatch } from './append-queue.js';
-import { createBacklogStreams } from './backlog-streams.js';
-import { checkSameDefinition, checkStreamName, readDefinition, formatValue } from './definition.js';
-import { SinkAppender } from './sink-appender.js';
-import type { LocalStreams } from './local-streams.js';
-import type { ReplicatedScheduler } from './replicated-scheduler.js';
-import { LeaderConflicts } from './leader-conflicts.js';
+} from './api.ts';
+import { ExclusiveTurns } from './consumers/exclusive-turns.ts';
+import { isDiskError } from './replication/disk-monitor.ts';
+import type { Sinks } from '../sinks/api.ts';
+import { checkAppendOptions } from './append-options.ts';
+import { AppendQueue, type StoreBatch } from './append-queue.ts';
+import { createBacklogStreams } from './backlog-streams.ts';
+import { checkSameDefinition, checkStreamName, readDefinition, formatValue } from './definition.ts';
+import { SinkAppender } from './sink-appender.ts';
+import type { LocalStreams } from './local-streams.ts';
+import type { ReplicatedScheduler } from './replicated-scheduler.ts';
+import { LeaderConflicts } from './leader-conflicts.ts';
 import {
   hasSameReplication,
   type StoredDefinition,
@@ -49,16 +49,16 @@ import {
   resolveReplication,
   toPublicDefinition,
   withoutReplication,
-} from './replication-settings.js';
-import { listDifferingFields, raiseDefinition } from './raise-definition.js';
-import { mergeSources } from './reading/merge-sources.js';
-import { ReadingCapacity } from './reading/reading-capacity.js';
-import { NodeStream } from './node-stream.js';
-import { PartitionedStream } from './partitions/partitioned-stream.js';
-import { chooseFirstLeader, PartitionedStreams, type PartitionParts } from './partitions/partitioned-streams.js';
-import type { LocalStreamsParts, NodeStreamParts } from './stream-context.js';
-import type { StreamDirectory } from './stream-directory.js';
-import type { StreamHost } from './stream-host.js';
+} from './replication-settings.ts';
+import { listDifferingFields, raiseDefinition } from './raise-definition.ts';
+import { mergeSources } from './reading/merge-sources.ts';
+import { ReadingCapacity } from './reading/reading-capacity.ts';
+import { NodeStream } from './node-stream.ts';
+import { PartitionedStream } from './partitions/partitioned-stream.ts';
+import { chooseFirstLeader, PartitionedStreams, type PartitionParts } from './partitions/partitioned-streams.ts';
+import type { LocalStreamsParts, NodeStreamParts } from './stream-context.ts';
+import type { StreamDirectory } from './stream-directory.ts';
+import type { StreamHost } from './stream-host.ts';
 
 export interface NodeStreamsParts
   extends

@@ -6,11 +6,11 @@
  * them.
  */
 
-import { ClusterError, readField } from '../../base/errors.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { toJson } from '../../base/plain-json.js';
-import { normalizeTopic } from '../../base/topic.js';
-import { follow } from '../../host/operations/call-nodes.js';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { toJson } from '../../base/plain-json.ts';
+import { normalizeTopic } from '../../base/topic.ts';
+import { follow } from '../../host/operations/call-nodes.ts';
 import {
   boolean,
   converted,
@@ -23,8 +23,8 @@ import {
   map,
   size,
   text,
-} from '../../config/kinds.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
+} from '../../config/kinds.ts';
+import { defineCommand, defineGroup } from '../../host/commands/command.ts';
 import {
   positiveInteger,
   anyText,
@@ -36,20 +36,20 @@ import {
   unchecked,
   uncheckedFields,
   nonNegativeInteger,
-} from '../../host/operations/inputs.js';
-import type { PermissionHolder } from '../../host/operations/operation-request.js';
-import { isFileStream, createFileStreamRefusal, withoutSystemHeaders } from '../../cluster/access/system-names.js';
-import { defineOperation } from '../../host/operations/operation.js';
-import { countRows, limit, takeHeavyRows } from '../../host/operations/paging.js';
-import { wiresOf } from '../../host/operations/wire.js';
-import type { StreamDefinition, StreamSource } from './api.js';
-import { consumerToLine, itemToLine, ofPartition, streamToLine, streamToLines } from './commands/stream-lines.js';
-import { sequenceError } from './partitions/partition-sums.js';
-import { type AppendRequest, type ConsumerReset, listIn, streamAccessContract } from './stream-access.js';
-import { unchanged } from '../../host/operations/tenant-call.js';
-import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.js';
-import { headersMax } from '../../base/limits.js';
-import { withTrace } from '../../host/operations/trace-headers.js';
+} from '../../host/operations/inputs.ts';
+import type { PermissionHolder } from '../../host/operations/operation-request.ts';
+import { isFileStream, createFileStreamRefusal, withoutSystemHeaders } from '../../cluster/access/system-names.ts';
+import { defineOperation } from '../../host/operations/operation.ts';
+import { countRows, limit, takeHeavyRows } from '../../host/operations/paging.ts';
+import { wiresOf } from '../../host/operations/wire.ts';
+import type { StreamDefinition, StreamSource } from './api.ts';
+import { consumerToLine, itemToLine, ofPartition, streamToLine, streamToLines } from './commands/stream-lines.ts';
+import { sequenceError } from './partitions/partition-sums.ts';
+import { type AppendRequest, type ConsumerReset, listIn, streamAccessContract } from './stream-access.ts';
+import { unchanged } from '../../host/operations/tenant-call.ts';
+import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.ts';
+import { headersMax } from '../../base/limits.ts';
+import { withTrace } from '../../host/operations/trace-headers.ts';
 
 type Start = ConsumerReset['from'];
 

@@ -1,6 +1,6 @@
-import { partitionsMax } from '../../base/partition.js';
-import { measurePattern } from '../../base/topic.js';
-import type { Given } from '../../config/field.js';
+import { partitionsMax } from '../../base/partition.ts';
+import { measurePattern } from '../../base/topic.ts';
+import type { Given } from '../../config/field.ts';
 import {
   boolean,
   choice,
@@ -13,8 +13,8 @@ import {
   list,
   size,
   text,
-} from '../../config/kinds.js';
-import { retry } from '../../config/retry-field.js';
+} from '../../config/kinds.ts';
+import { retry } from '../../config/retry-field.ts';
 
 /** The syntax of the names of streams and consumers. */
 export const streamName = { pattern: /^\w[\w.-]{0,99}$/, expected: '1 to 100 letters, digits, ".", "_" or "-"' };

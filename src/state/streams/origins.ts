@@ -1,15 +1,15 @@
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { ClusterError } from '../../base/errors.js';
-import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
-import type { BatchOrigin, GapBatch, Log, NewBatch, RecordBatch } from '../../io/storage/log.js';
-import type { StateTable } from '../../io/storage/state-store.js';
-import { hasLostMarker } from './lost-marker.js';
-import { OriginProgress } from './machine/origin-progress.js';
-import type { SequenceRun } from './machine/sequence-runs.js';
-import { isCorrupt } from './replication/corruption.js';
-import { scanLog } from './reading/log-scan.js';
-import type { StreamLeader } from './stream-leader.js';
-import type { Transfer } from './stream-host.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { sliceRecords } from '../../io/storage/machine/record-cursor.ts';
+import type { BatchOrigin, GapBatch, Log, NewBatch, RecordBatch } from '../../io/storage/log.ts';
+import type { StateTable } from '../../io/storage/state-store.ts';
+import { hasLostMarker } from './lost-marker.ts';
+import { OriginProgress } from './machine/origin-progress.ts';
+import type { SequenceRun } from './machine/sequence-runs.ts';
+import { isCorrupt } from './replication/corruption.ts';
+import { scanLog } from './reading/log-scan.ts';
+import type { StreamLeader } from './stream-leader.ts';
+import type { Transfer } from './stream-host.ts';
 
 /** How far the records of an *origin*, the log of another stream, have been copied into this stream. */
 export interface OriginPosition {

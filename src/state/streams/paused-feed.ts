@@ -1,7 +1,7 @@
-import { must } from '../../base/assert.js';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { EarlyFeed, FeedSink, RecorderFeed } from './recorder-feed.js';
+import { must } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { EarlyFeed, FeedSink, RecorderFeed } from './recorder-feed.ts';
 
 /**
  * Carries the subscription of a stream's recorder over to the next recorder on the same node, while the stream is

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../base/errors.js';
-import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { RecordWriter } from '../../io/storage/machine/record-writer.js';
-import type { RecordBatch } from '../../io/storage/log.js';
-import type { Transfer } from './stream-host.js';
+import { ClusterError } from '../../base/errors.ts';
+import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import { RecordWriter } from '../../io/storage/machine/record-writer.ts';
+import type { RecordBatch } from '../../io/storage/log.ts';
+import type { Transfer } from './stream-host.ts';
 
 /**
  * Puts a prefix before the topic of each event in a chunk of transferred records. A hub calls it before it stores the

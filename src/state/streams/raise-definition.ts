@@ -1,7 +1,7 @@
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { StreamDefinition, StreamRetention } from './api.js';
-import { readDefinition, formatValue } from './definition.js';
-import type { StoredDefinition } from './replication-settings.js';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { StreamDefinition, StreamRetention } from './api.ts';
+import { readDefinition, formatValue } from './definition.ts';
+import type { StoredDefinition } from './replication-settings.ts';
 
 /**
  * Merges a program's definition into that of an existing stream, as `define` does. The result records and retains

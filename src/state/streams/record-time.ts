@@ -1,5 +1,5 @@
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import type { Log } from '../../io/storage/log.js';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import type { Log } from '../../io/storage/log.ts';
 
 /** Returns the time of the first record at or after the sequence `from`; `undefined` if there is none. */
 export async function findRecordTime(log: Log, from: number): Promise<number | undefined> {

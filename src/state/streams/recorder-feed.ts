@@ -1,7 +1,7 @@
-import type { Partition } from '../../base/partition.js';
-import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
-import { awaitedHandler, onlyPartition, reportsFailures } from '../../cluster/bus/bypass.js';
-import type { WriteTiming } from '../../io/storage/log.js';
+import type { Partition } from '../../base/partition.ts';
+import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.ts';
+import { awaitedHandler, onlyPartition, reportsFailures } from '../../cluster/bus/bypass.ts';
+import type { WriteTiming } from '../../io/storage/log.ts';
 
 /**
  * The callbacks that receive the bus events which a stream records: those of its `StreamRecorder`, or of a buffer while

@@ -1,11 +1,11 @@
-import { type CallerRetries, retriedByCaller, singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
-import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.js';
-import { markAsMayHaveRun, ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
-import { isFailover } from '../../base/failures.js';
-import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.js';
-import { packRecords } from './machine/packed-records.js';
-import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
-import type { StartPoint } from './reading/start-point.js';
+import { type CallerRetries, retriedByCaller, singleAttempt } from '../../cluster/rpc/machine/retry-policy.ts';
+import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { markAsMayHaveRun, ClusterError, isErrorCode, withoutCode } from '../../base/errors.ts';
+import { isFailover } from '../../base/failures.ts';
+import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.ts';
+import { packRecords } from './machine/packed-records.ts';
+import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.ts';
+import type { StartPoint } from './reading/start-point.ts';
 import type {
   AppendResult,
   AppendHints,
@@ -19,9 +19,9 @@ import type {
   SourceInfo,
   StreamHost,
   Transfer,
-} from './stream-host.js';
-import { PushQueue } from '../../base/collections/push-queue.js';
-import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
+} from './stream-host.ts';
+import { PushQueue } from '../../base/collections/push-queue.ts';
+import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.ts';
 
 /** Flow control credit of a reader, in chunks: 512 KiB in total. */
 const chunksAhead = 2;

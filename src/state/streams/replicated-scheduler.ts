@@ -1,11 +1,11 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { after } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { Alarm } from '../../base/time/alarm.js';
-import { TimerQueue } from '../../base/time/timer-queue.js';
-import { dueNowMs } from '../../base/time/cautious-time.js';
-import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.js';
-import type { Sinks } from '../sinks/api.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { after } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import { TimerQueue } from '../../base/time/timer-queue.ts';
+import { dueNowMs } from '../../base/time/cautious-time.ts';
+import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.ts';
+import type { Sinks } from '../sinks/api.ts';
 import {
   type ScheduledEvent,
   scheduledEventToBytes,
@@ -14,7 +14,7 @@ import {
   scheduledMax,
   type SchedulerParts,
   sortKeys,
-} from './scheduler.js';
+} from './scheduler.ts';
 
 /** The placement role that stores scheduled events. It has one slot, so that they keep their order. */
 export const schedulerRole = '$later';

@@ -5,13 +5,13 @@
  * There are two settings. `copies` is the number of replicas, including the leader. `strict` means that the stream
  * never has two leaders, and acknowledges an append only when a follower has it too.
  */
-import { ClusterError } from '../../base/errors.js';
-import { optionError } from '../../base/option-checks.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import type { Partition } from '../../base/partition.js';
-import { findMissingCapability } from '../../host/capabilities.js';
-import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.js';
-import type { StreamDefinition } from './api.js';
+import { ClusterError } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import type { Partition } from '../../base/partition.ts';
+import { findMissingCapability } from '../../host/capabilities.ts';
+import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.ts';
+import type { StreamDefinition } from './api.ts';
 
 /** A stream definition with the internal fields that nodes store. */
 export interface StoredDefinition extends StreamDefinition {

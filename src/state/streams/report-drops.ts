@@ -1,6 +1,6 @@
-import type { NodeHealth } from '../../host/node-health.js';
-import type { Log, Logs } from '../../io/storage/log.js';
-import { logName } from './definition.js';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { Log, Logs } from '../../io/storage/log.ts';
+import { logName } from './definition.ts';
 
 /** Raises a warning when files of an unreplicated stream were deleted. */
 export function reportMissingFiles(log: Log, stream: string, health: NodeHealth): void {

@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { Alarm } from '../../base/time/alarm.js';
-import type { StateTable } from '../../io/storage/state-store.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { Alarm } from '../../base/time/alarm.ts';
+import type { StateTable } from '../../io/storage/state-store.ts';
 
 const retryMs = 1000;
 

@@ -1,15 +1,15 @@
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { TimerQueue } from '../../base/time/timer-queue.js';
-import { dueNowMs } from '../../base/time/cautious-time.js';
-import { readRecordHead, writeRecordHead } from './machine/record-head.js';
-import { RetryingTable } from './retrying-table.js';
-import { storedOrUnknown } from './stored-or-unknown.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { Codec } from '../../io/codec/api.js';
-import type { StateStore, StateTable } from '../../io/storage/state-store.js';
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { TimerQueue } from '../../base/time/timer-queue.ts';
+import { dueNowMs } from '../../base/time/cautious-time.ts';
+import { readRecordHead, writeRecordHead } from './machine/record-head.ts';
+import { RetryingTable } from './retrying-table.ts';
+import { storedOrUnknown } from './stored-or-unknown.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { Codec } from '../../io/codec/api.ts';
+import type { StateStore, StateTable } from '../../io/storage/state-store.ts';
 
 export interface SchedulerParts {
   readonly self: string;

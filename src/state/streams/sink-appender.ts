@@ -1,7 +1,7 @@
-import type { BacklogStreams, SinkEvent, ServedStreams } from '../sinks/api.js';
-import { AppendQueue } from './append-queue.js';
-import type { NodeStreamParts } from './stream-context.js';
-import type { NewRecord } from './stream-host.js';
+import type { BacklogStreams, SinkEvent, ServedStreams } from '../sinks/api.ts';
+import { AppendQueue } from './append-queue.ts';
+import type { NodeStreamParts } from './stream-context.ts';
+import type { NewRecord } from './stream-host.ts';
 
 /**
  * Appends device reports and other durable events to streams. With replication, the durable publisher (`Sinks`) does

@@ -1,13 +1,13 @@
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import { findAddress } from '../../base/address.js';
-import { bytesToHex } from '../../io/storage/machine/log-id.js';
-import type { Membership } from '../../cluster/membership/api.js';
-import type { Secrets } from '../../base/secrets.js';
-import { KeyLimit } from '../../base/time/rate-limit.js';
-import { traceTopicHeader } from '../../io/metrics/tracing.js';
-import { ReplicatedStreams } from './replication/replicated-streams.js';
-import { responseTimeoutMs, type ReplicationParts } from './replication/replication-context.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.ts';
+import { findAddress } from '../../base/address.ts';
+import { bytesToHex } from '../../io/storage/machine/log-id.ts';
+import type { Membership } from '../../cluster/membership/api.ts';
+import type { Secrets } from '../../base/secrets.ts';
+import { KeyLimit } from '../../base/time/rate-limit.ts';
+import { traceTopicHeader } from '../../io/metrics/tracing.ts';
+import { ReplicatedStreams } from './replication/replicated-streams.ts';
+import { responseTimeoutMs, type ReplicationParts } from './replication/replication-context.ts';
 import type {
   CheckedRange,
   ReplicationPeer,
@@ -24,8 +24,8 @@ import type {
   Removal,
   StandbyRequest,
   StreamIdentity,
-} from './replication/replication-peer.js';
-import { markerWaitMs } from './replication/recording-handover.js';
+} from './replication/replication-peer.ts';
+import { markerWaitMs } from './replication/recording-handover.ts';
 
 export interface ReplicationDeps extends Omit<
   ReplicationParts,

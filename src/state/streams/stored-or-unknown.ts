@@ -1,4 +1,4 @@
-import { markAsMayHaveRun, ClusterError } from '../../base/errors.js';
+import { markAsMayHaveRun, ClusterError } from '../../base/errors.ts';
 
 /**
  * Waits until a change that is already applied is durable. If that fails, the change may still take effect, so the

@@ -1,7 +1,7 @@
-import { limitPatterns, patternsMax } from '../../cluster/access/pattern-size.js';
-import { call, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../base/errors.js';
+import { limitPatterns, patternsMax } from '../../cluster/access/pattern-size.ts';
+import { call, defineService, stream } from '../../cluster/rpc/contract.ts';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
 import type {
   AppendOptions,
   AppendReceipt,
@@ -11,7 +11,7 @@ import type {
   StreamGap,
   StreamInfo,
   Streams,
-} from './api.js';
+} from './api.ts';
 
 /** A request to append a value to a stream. */
 export interface AppendRequest extends AppendOptions {

@@ -3,28 +3,28 @@
  * handles through which programs on any node use a stream. The file also has the interfaces between the leader side and
  * replication.
  */
-import type { CancelToken } from '../../base/cancel.js';
-import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/logger.js';
-import type { HeapReading } from '../../cluster/access/heap-guard.js';
-import type { BusApi } from '../../cluster/bus/api.js';
-import type { VersionMismatches } from '../../cluster/bus/event-version.js';
-import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
-import type { NodeHealth } from '../../host/node-health.js';
-import type { ExclusiveTurns } from './consumers/exclusive-turns.js';
-import type { ReplicationFactor } from '../../host/replication-factor.js';
-import type { Codec } from '../../io/codec/api.js';
-import type { Log, Logs } from '../../io/storage/log.js';
-import type { Metrics } from '../../io/metrics/api.js';
-import type { StateChange, StateStore } from '../../io/storage/state-store.js';
-import type { Sinks } from '../sinks/api.js';
-import type { StreamDefinition } from './api.js';
-import type { ReadingCapacity } from './reading/reading-capacity.js';
-import type { ValueDecoder } from './reading/event-reader.js';
-import type { EarlyFeed } from './recorder-feed.js';
-import type { StreamDirectory } from './stream-directory.js';
-import type { StreamHost } from './stream-host.js';
-import type { StreamOwners } from './stream-owners.js';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { HeapReading } from '../../cluster/access/heap-guard.ts';
+import type { BusApi } from '../../cluster/bus/api.ts';
+import type { VersionMismatches } from '../../cluster/bus/event-version.ts';
+import type { NodeContexts } from '../../cluster/rpc/node-contexts.ts';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { ExclusiveTurns } from './consumers/exclusive-turns.ts';
+import type { ReplicationFactor } from '../../host/replication-factor.ts';
+import type { Codec } from '../../io/codec/api.ts';
+import type { Log, Logs } from '../../io/storage/log.ts';
+import type { Metrics } from '../../io/metrics/api.ts';
+import type { StateChange, StateStore } from '../../io/storage/state-store.ts';
+import type { Sinks } from '../sinks/api.ts';
+import type { StreamDefinition } from './api.ts';
+import type { ReadingCapacity } from './reading/reading-capacity.ts';
+import type { ValueDecoder } from './reading/event-reader.ts';
+import type { EarlyFeed } from './recorder-feed.ts';
+import type { StreamDirectory } from './stream-directory.ts';
+import type { StreamHost } from './stream-host.ts';
+import type { StreamOwners } from './stream-owners.ts';
 
 /** The dependencies of the streams that this node leads. */
 export interface LocalStreamsParts {

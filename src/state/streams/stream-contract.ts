@@ -2,10 +2,10 @@
  * The node-to-node RPC protocol of streams, by which any node appends to, reads and consumes a stream that another node
  * leads. `RemoteStreams` is the client, and `streamHandlers` the server.
  */
-import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { ConsumerInfo, StreamDefinition } from './api.js';
-import type { StartPoint } from './reading/start-point.js';
-import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement, SourceInfo } from './stream-host.js';
+import { call, channel, defineService, stream } from '../../cluster/rpc/contract.ts';
+import type { ConsumerInfo, StreamDefinition } from './api.ts';
+import type { StartPoint } from './reading/start-point.ts';
+import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement, SourceInfo } from './stream-host.ts';
 
 /**
  * The wire form of an `AppendResult`. An error cannot be encoded as data, so it is sent as its code, its message and

@@ -1,4 +1,4 @@
-import type { LogBatch } from '../../io/storage/log.js';
+import type { LogBatch } from '../../io/storage/log.ts';
 
 /** Counts what happened to the records of one stream since its leader opened it. */
 export class StreamCounts {

@@ -1,15 +1,15 @@
-import { emptyBytes } from '../../base/bytes.js';
-import { readField } from '../../base/errors.js';
-import type { NodeId } from '../../base/ids.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { partitionName, partitionsMax } from '../../base/partition.js';
-import type { ReplicationOption } from '../../host/replication-factor.js';
-import type { StreamDefinition } from './api.js';
-import type { SharedTable } from '../../cluster/table/api.js';
-import { formatValue } from './definition.js';
-import { type StoredPartition, partitionOf, toLegacyDefinition } from './replication-settings.js';
-import type { RetryingTable } from './retrying-table.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import { readField } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { partitionName, partitionsMax } from '../../base/partition.ts';
+import type { ReplicationOption } from '../../host/replication-factor.ts';
+import type { StreamDefinition } from './api.ts';
+import type { SharedTable } from '../../cluster/table/api.ts';
+import { formatValue } from './definition.ts';
+import { type StoredPartition, partitionOf, toLegacyDefinition } from './replication-settings.ts';
+import type { RetryingTable } from './retrying-table.ts';
 
 /** The store in which a node remembers the last known leader of each stream. */
 type PlaceStore = Pick<RetryingTable, 'get' | 'put' | 'delete' | 'entries'>;

@@ -5,14 +5,14 @@
  * A _member_ of a consumer is one handler or `for await` loop of a program, and the members share the consumer's
  * events. A member _settles_ an event by reporting the result of handling it.
  */
-import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
-import type { ClusterError } from '../../base/errors.js';
-import type { NewRecord } from './machine/packed-records.js';
-import type { Chunk } from './machine/chunk.js';
-import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
-import type { ConsumerSettings } from './consumers/consumer-options.js';
-import type { LogGeneration } from './generations/log-generations.js';
-import type { StartPoint } from './reading/start-point.js';
+import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.ts';
+import type { ClusterError } from '../../base/errors.ts';
+import type { NewRecord } from './machine/packed-records.ts';
+import type { Chunk } from './machine/chunk.ts';
+import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.ts';
+import type { ConsumerSettings } from './consumers/consumer-options.ts';
+import type { LogGeneration } from './generations/log-generations.ts';
+import type { StartPoint } from './reading/start-point.ts';
 
 export type { NewRecord };
 

@@ -1,9 +1,9 @@
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { readRecordHead } from './machine/record-head.js';
-import type { Log } from '../../io/storage/log.js';
-import { scanLog } from './reading/log-scan.js';
-import { type IndexOwner, IndexTable } from './capacity/index-table.js';
-import { shortenKey } from '../../io/nodejs/shorten-key.js';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import { readRecordHead } from './machine/record-head.ts';
+import type { Log } from '../../io/storage/log.ts';
+import { scanLog } from './reading/log-scan.ts';
+import { type IndexOwner, IndexTable } from './capacity/index-table.ts';
+import { shortenKey } from '../../io/nodejs/shorten-key.ts';
 
 /**
  * Size of the deduplication window, if the heap has capacity. A duplicate that arrives after this many other ids is

@@ -1,10 +1,10 @@
-import type { Clock } from '../../base/clock.js';
-import type { PartialLag } from '../../host/lags.js';
-import type { Log } from '../../io/storage/log.js';
-import { backlogToSinkId } from '../sinks/api/backlog-names.js';
-import { findBacklogPosition } from './backlog-streams.js';
-import type { LocalStreams } from './local-streams.js';
-import { findRecordTime } from './record-time.js';
+import type { Clock } from '../../base/clock.ts';
+import type { PartialLag } from '../../host/lags.ts';
+import type { Log } from '../../io/storage/log.ts';
+import { backlogToSinkId } from '../sinks/api/backlog-names.ts';
+import { findBacklogPosition } from './backlog-streams.ts';
+import type { LocalStreams } from './local-streams.ts';
+import { findRecordTime } from './record-time.ts';
 
 /** Returns the lag of a reader at a position in a log: how many records wait for it, and the age of the oldest. */
 export function findLogLag(log: Log, position: number, clock: Clock): Pick<PartialLag, 'waiting' | 'findOldestMs'> {

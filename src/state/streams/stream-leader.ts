@@ -1,22 +1,22 @@
-import { ByteWriter } from '../../base/bytes.js';
-import { markAsMayHaveRun, ClusterError, readField } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import type { ReceivedRecord } from './machine/packed-records.js';
-import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
-import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.js';
-import type { AppendReceipt, StreamDefinition, StreamRetention } from './api.js';
-import { retentionOf } from './definition.js';
-import { syncOf } from './replication-settings.js';
-import type { LogGenerations } from './generations/log-generations.js';
-import type { ReplicatedStorage } from './stream-context.js';
-import type { AppendResult } from './stream-host.js';
-import { NewestPerTopic } from './reading/newest-per-topic.js';
-import { TopicHeads } from './reading/topic-heads.js';
-import type { IndexCapacity } from './capacity/index-capacity.js';
-import type { IndexOwner } from './capacity/index-table.js';
-import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.js';
-import { TopicCleaner } from './topic-cleaner.js';
+import { ByteWriter } from '../../base/bytes.ts';
+import { markAsMayHaveRun, ClusterError, readField } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import type { ReceivedRecord } from './machine/packed-records.ts';
+import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.ts';
+import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.ts';
+import type { AppendReceipt, StreamDefinition, StreamRetention } from './api.ts';
+import { retentionOf } from './definition.ts';
+import { syncOf } from './replication-settings.ts';
+import type { LogGenerations } from './generations/log-generations.ts';
+import type { ReplicatedStorage } from './stream-context.ts';
+import type { AppendResult } from './stream-host.ts';
+import { NewestPerTopic } from './reading/newest-per-topic.ts';
+import { TopicHeads } from './reading/topic-heads.ts';
+import type { IndexCapacity } from './capacity/index-capacity.ts';
+import type { IndexOwner } from './capacity/index-table.ts';
+import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.ts';
+import { TopicCleaner } from './topic-cleaner.ts';
 
 /**
  * An observer of newly appended records. A merge after a network partition uses it to recognize the records that the

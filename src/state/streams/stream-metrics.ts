@@ -1,9 +1,9 @@
-import type { CancelTimer, Clock } from '../../base/clock.js';
-import { onGrid } from '../../base/time/grid.js';
-import type { Gauge, Metrics } from '../../io/metrics/api.js';
-import type { HostedStream } from './hosted-stream.js';
-import { LimitedSeries } from './limited-series.js';
-import { declareCounter, declareGauge, type LabelOf } from '../../io/metrics/declared-metric.js';
+import type { CancelTimer, Clock } from '../../base/clock.ts';
+import { onGrid } from '../../base/time/grid.ts';
+import type { Gauge, Metrics } from '../../io/metrics/api.ts';
+import type { HostedStream } from './hosted-stream.ts';
+import { LimitedSeries } from './limited-series.ts';
+import { declareCounter, declareGauge, type LabelOf } from '../../io/metrics/declared-metric.ts';
 
 /** The metrics of streams and consumers. */
 const streamMetrics = {

@@ -1,12 +1,12 @@
-import type { Clock } from '../../base/clock.js';
-import { withoutUndefined } from '../../base/option-checks.js';
-import { findTenant } from '../../base/tenant-names.js';
-import type { DataOwners } from '../../host/data-owners.js';
-import type { LogGrace, Logs } from '../../io/storage/log.js';
-import type { StreamDefinition } from './api.js';
-import { findRetentionLoss } from './api/retention-loss.js';
-import { logName } from './definition.js';
-import { heldTable, streamsTable } from './opening/stream-rows.js';
+import type { Clock } from '../../base/clock.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { DataOwners } from '../../host/data-owners.ts';
+import type { LogGrace, Logs } from '../../io/storage/log.ts';
+import type { StreamDefinition } from './api.ts';
+import { findRetentionLoss } from './api/retention-loss.ts';
+import { logName } from './definition.ts';
+import { heldTable, streamsTable } from './opening/stream-rows.ts';
 
 /**
  * How long a stream may use the disk reserve after its limits were lowered: enough to reopen, to get its followers

@@ -1,12 +1,12 @@
-import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError, mayHaveRun, readField } from '../../base/errors.js';
-import type { Sinks } from '../sinks/api.js';
-import { chunkToBytes, readChunk } from './machine/chunk.js';
-import { findPackedRecords } from './machine/packed-records.js';
-import type { LocalStreams } from './local-streams.js';
-import type { AppendResult, ChunkSource, MemberPort } from './stream-host.js';
-import { PushQueue } from '../../base/collections/push-queue.js';
-import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { ClusterError, mayHaveRun, readField } from '../../base/errors.ts';
+import type { Sinks } from '../sinks/api.ts';
+import { chunkToBytes, readChunk } from './machine/chunk.ts';
+import { findPackedRecords } from './machine/packed-records.ts';
+import type { LocalStreams } from './local-streams.ts';
+import type { AppendResult, ChunkSource, MemberPort } from './stream-host.ts';
+import { PushQueue } from '../../base/collections/push-queue.ts';
+import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.ts';
 
 /** Returns the RPC handlers that serve this node's streams to other nodes. */
 export function streamHandlers(

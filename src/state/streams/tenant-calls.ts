@@ -3,17 +3,17 @@
  * the cluster. Each `TenantCall` here adds the prefixes to the input of one operation, and strips them from its output.
  * The checks limit what a tenant may define.
  */
-import type { Tenant } from '../../cluster/access/tenant.js';
-import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.js';
-import { ClusterError } from '../../base/errors.js';
-import { tenantSegmentsMax } from '../../base/limits.js';
-import { listPartitions } from '../../base/partition.js';
-import { findOwnName, findTenant } from '../../base/tenant-names.js';
-import { countPatternSegments } from '../../base/topic.js';
-import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
-import type { AppendReceipt, StreamInfo } from './api.js';
-import type { StreamSettings } from './options.js';
-import { type AppendRequest, checkPatternCount, type StreamItem, type StreamQuery } from './stream-access.js';
+import type { Tenant } from '../../cluster/access/tenant.ts';
+import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { tenantSegmentsMax } from '../../base/limits.ts';
+import { listPartitions } from '../../base/partition.ts';
+import { findOwnName, findTenant } from '../../base/tenant-names.ts';
+import { countPatternSegments } from '../../base/topic.ts';
+import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.ts';
+import type { AppendReceipt, StreamInfo } from './api.ts';
+import type { StreamSettings } from './options.ts';
+import { type AppendRequest, checkPatternCount, type StreamItem, type StreamQuery } from './stream-access.ts';
 
 /** Throws `invalid-options` if the definition of a tenant's stream has sources. */
 export function checkTenantStream({ sources = [] }: StreamSettings): void {

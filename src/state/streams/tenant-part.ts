@@ -1,7 +1,7 @@
-import { findTenant } from '../../base/tenant-names.js';
-import type { FeatureHost } from '../../host/feature.js';
-import type { TenantPart } from '../../host/tenant-part.js';
-import { searchStreams } from './api/search-streams.js';
+import { findTenant } from '../../base/tenant-names.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import type { TenantPart } from '../../host/tenant-part.ts';
+import { searchStreams } from './api/search-streams.ts';
 
 /**
  * Extends the tenants feature, which loads this module on demand. When a node searches

@@ -1,6 +1,6 @@
-import type { Logger } from '../../base/logger.js';
-import type { CleanedRecords, Log } from '../../io/storage/log.js';
-import type { NewestPerTopic } from './reading/newest-per-topic.js';
+import type { Logger } from '../../base/logger.ts';
+import type { CleanedRecords, Log } from '../../io/storage/log.ts';
+import type { NewestPerTopic } from './reading/newest-per-topic.ts';
 
 /** Number of new records between two checks for records to delete. */
 const checkEvery = 10_000;

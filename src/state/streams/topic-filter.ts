@@ -1,7 +1,7 @@
-import { matchesPattern, measurePattern, topicToSegments } from '../../base/topic.js';
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import type { NewestPerTopic } from './reading/newest-per-topic.js';
-import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
+import { matchesPattern, measurePattern, topicToSegments } from '../../base/topic.ts';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import type { NewestPerTopic } from './reading/newest-per-topic.ts';
+import type { LogBatch, RecordBatch } from '../../io/storage/log.ts';
 
 /** Maximum number of topics in the match cache of one filter. */
 const topicsMax = 10_000;

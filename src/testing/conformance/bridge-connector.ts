@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { readField } from '../../base/errors.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import type { BridgeInfo } from '../../features/bridges/api.js';
-import type { TestRunner, Waiter } from './suite.js';
+import { readField } from '../../base/errors.ts';
+import type { ClusterNode } from '../../node/cluster-node.ts';
+import type { BridgeInfo } from '../../features/bridges/api.ts';
+import type { TestRunner, Waiter } from './suite.ts';
 
 /** A node that has the connector, and an empty destination on a real server. */
 export interface BridgeEndFixture {

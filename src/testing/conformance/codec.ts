@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../base/errors.js';
-import { type Random, SeededRandom } from '../../base/random.js';
-import type { Codec, LaneCodec } from '../../io/codec/api.js';
-import type { TestRunner } from './suite.js';
+import { ClusterError } from '../../base/errors.ts';
+import { type Random, SeededRandom } from '../../base/random.ts';
+import type { Codec, LaneCodec } from '../../io/codec/api.ts';
+import type { TestRunner } from './suite.ts';
 
 /** The values that a codec can carry. */
 export type CodecRange = 'data' | 'json' | 'bytes';

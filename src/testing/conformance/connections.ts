@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import type { Address } from '../../base/address.js';
-import { must } from '../../base/assert.js';
+import type { Address } from '../../base/address.ts';
+import { must } from '../../base/assert.ts';
 import type {
   Connection,
   ConnectionEnd,
   ConnectionHandlers,
   Connections,
   ConnectionServer,
-} from '../../io/transport/connections.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
-import { sameBytes } from '../../base/bytes.js';
+} from '../../io/transport/connections.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.ts';
+import { sameBytes } from '../../base/bytes.ts';
 
 /** Two networks that can reach each other, created for each test. */
 export interface ConnectionsFixture extends Waiter {

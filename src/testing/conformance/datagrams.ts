@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { type Address, addressToText } from '../../base/address.js';
-import { datagramBytesMax } from '../../base/limits.js';
-import type { Datagrams, DatagramSocket } from '../../io/transport/datagrams.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
+import { type Address, addressToText } from '../../base/address.ts';
+import { datagramBytesMax } from '../../base/limits.ts';
+import type { Datagrams, DatagramSocket } from '../../io/transport/datagrams.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.ts';
 
 /** Two networks that can reach each other, created for each test. */
 export interface DatagramsFixture extends Waiter {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SeededRandom } from '../../base/random.js';
+import { SeededRandom } from '../../base/random.ts';
 import type {
   DeviceClient,
   DeviceCommand,
@@ -7,8 +7,8 @@ import type {
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
-} from '../../features/devices/api/device.js';
-import { describeCases, type TestRunner } from './suite.js';
+} from '../../features/devices/api/device.ts';
+import { describeCases, type TestRunner } from './suite.ts';
 
 /** A protocol, with sample messages of its devices. */
 export interface DeviceProtocolFixture {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../base/bytes.js';
-import type { PayloadView } from '../../base/payload-view.js';
-import { bytesToText } from '../../base/text.js';
+import { emptyBytes } from '../../base/bytes.ts';
+import type { PayloadView } from '../../base/payload-view.ts';
+import { bytesToText } from '../../base/text.ts';
 import type {
   IncomingStream,
   Interaction,
@@ -11,8 +11,8 @@ import type {
   StreamFault,
   StreamRequest,
   StreamSink,
-} from '../../cluster/link/api.js';
-import type { Waiter } from './suite.js';
+} from '../../cluster/link/api.ts';
+import type { Waiter } from './suite.ts';
 
 /**
  * Two nodes with a link between them, or about to have one, created for each test of the `Links` suite. A link is the

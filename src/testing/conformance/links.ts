@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { emptyBytes, sameBytes } from '../../base/bytes.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { streamErrorCodes } from '../../cluster/link/api.js';
+import { emptyBytes, sameBytes } from '../../base/bytes.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { streamErrorCodes } from '../../cluster/link/api.ts';
 import {
   type LinksFixture,
   LinkPair,
@@ -9,8 +9,8 @@ import {
   RecordingSink,
   createRequest,
   formatPayload,
-} from './link-pair.js';
-import { describeCases, type TestRunner, useFixture } from './suite.js';
+} from './link-pair.ts';
+import { describeCases, type TestRunner, useFixture } from './suite.ts';
 
 /**
  * Tests that every implementation of `Links` must pass. A link is the one connection between two nodes, and multiplexes

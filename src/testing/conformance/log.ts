@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { RecordWriter } from '../../io/storage/machine/record-writer.js';
-import type { Durability, GapBatch, Log, LogOptions, LogReader, Logs } from '../../io/storage/log.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
+import { RecordWriter } from '../../io/storage/machine/record-writer.ts';
+import type { Durability, GapBatch, Log, LogOptions, LogReader, Logs } from '../../io/storage/log.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.ts';
 
 /** An empty set of logs, created for each test. */
 export interface LogsFixture extends Waiter {

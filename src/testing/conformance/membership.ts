@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { memberMetadataBytesMax } from '../../base/limits.js';
-import type { MemberEvent, Membership } from '../../cluster/membership/api.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
+import { memberMetadataBytesMax } from '../../base/limits.ts';
+import type { MemberEvent, Membership } from '../../cluster/membership/api.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.ts';
 
 /** A cluster of up to three nodes that know each other's addresses, created for each test. */
 export interface MembershipFixture extends Waiter {

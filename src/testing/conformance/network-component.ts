@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { must } from '../../base/assert.js';
-import { bytesToText, textToBytes } from '../../base/text.js';
+import { must } from '../../base/assert.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
 import type {
   DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   NetworkComponent,
   TransportMessage,
-} from '../../features/devices/api/device.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
+} from '../../features/devices/api/device.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.ts';
 
 /**
  * A component that was not started, and devices that can reach it. A network component is a server for one transport,

@@ -5,10 +5,10 @@
  */
 
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import { ClusterError } from '../../base/errors.js';
-import type { PlacedRole, Placement, PlacementRole, RoleInfo } from '../../state/placement/api.js';
-import { describeCases, type TestRunner, type Waiter } from './suite.js';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { PlacedRole, Placement, PlacementRole, RoleInfo } from '../../state/placement/api.ts';
+import { describeCases, type TestRunner, type Waiter } from './suite.ts';
 
 /** `T` with the members `K` made optional. */
 type WithOptional<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>;

@@ -1,11 +1,11 @@
 import type { Observable } from 'rxjs';
-import type { Clock } from '../../base/clock.js';
-import { ClusterError } from '../../base/errors.js';
-import { sleep } from '../../base/time/waiting.js';
-import { RegistryClient } from '../../state/registry/client/registry-client.js';
-import { retryUntilAborted } from '../../state/registry/client/retry-until-aborted.js';
-import type { RegistryBackend, RegistryProvider } from '../../state/registry/api/registry-backend.js';
-import { testClientOptions } from '../registry-test-client.js';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { RegistryClient } from '../../state/registry/client/registry-client.ts';
+import { retryUntilAborted } from '../../state/registry/client/retry-until-aborted.ts';
+import type { RegistryBackend, RegistryProvider } from '../../state/registry/api/registry-backend.ts';
+import { testClientOptions } from '../registry-test-client.ts';
 
 /** A fault that is injected into a server, such as a stop, a kill or a partition. */
 export interface RegistryFault {

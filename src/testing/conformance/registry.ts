@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { after } from '../../base/clock.js';
-import { SeededRandom } from '../../base/random.js';
-import { sleep } from '../../base/time/waiting.js';
-import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
-import type { RegistryWrite } from '../../state/registry/api/registry-backend.js';
-import type { Registry, RegistryEvent } from '../../state/registry/api.js';
-import { type RegistryFixture, RegistryTest } from './registry-fixture.js';
-import { RegistryLoad } from '../scenarios/registry/registry-load.js';
-import { describeCases, type TestRunner } from './suite.js';
+import { after } from '../../base/clock.ts';
+import { SeededRandom } from '../../base/random.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
+import type { RegistryWrite } from '../../state/registry/api/registry-backend.ts';
+import type { Registry, RegistryEvent } from '../../state/registry/api.ts';
+import { type RegistryFixture, RegistryTest } from './registry-fixture.ts';
+import { RegistryLoad } from '../scenarios/registry/registry-load.ts';
+import { describeCases, type TestRunner } from './suite.ts';
 
 type Cases = Readonly<Record<string, (test: RegistryTest, a: Registry) => Promise<void>>>;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../base/assert.js';
-import { openDocument } from '../../state/resources/api/open-document.js';
-import { readSources, combineErrors } from '../../state/resources/read-sources.js';
-import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { describeCases, type TestRunner } from './suite.js';
+import { must } from '../../base/assert.ts';
+import { openDocument } from '../../state/resources/api/open-document.ts';
+import { readSources, combineErrors } from '../../state/resources/read-sources.ts';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import { describeCases, type TestRunner } from './suite.ts';
 
 /**
  * A resource kind, with the YAML of three documents that have the same name: two valid ones, and an invalid one

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { call, channel, defineService, oneWay, stream } from '../../cluster/rpc/contract.js';
-import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { sameBytes } from '../../base/bytes.js';
-import { mayHaveRun } from '../../base/errors.js';
-import { payloadBytesMax } from '../../base/limits.js';
-import { collect, rejected, type RpcFixture } from './rpc-fixture.js';
-import { describeCases, type TestRunner, useFixture } from './suite.js';
+import { call, channel, defineService, oneWay, stream } from '../../cluster/rpc/contract.ts';
+import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
+import { sameBytes } from '../../base/bytes.ts';
+import { mayHaveRun } from '../../base/errors.ts';
+import { payloadBytesMax } from '../../base/limits.ts';
+import { collect, rejected, type RpcFixture } from './rpc-fixture.ts';
+import { describeCases, type TestRunner, useFixture } from './suite.ts';
 
 /**
  * Tests the size limits of calls, and that a call does not keep using the caller's buffers, for any implementation of

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
-import { ClusterError, type ErrorCode } from '../../base/errors.js';
-import type { Waiter } from './suite.js';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.ts';
+import { ClusterError, type ErrorCode } from '../../base/errors.ts';
+import type { Waiter } from './suite.ts';
 
 /** Two nodes with a link between them, created for each test. */
 export interface RpcFixture extends Waiter {

@@ -8,11 +8,11 @@ import {
   oneWay,
   type ServiceContract,
   stream,
-} from '../../cluster/rpc/contract.js';
-import type { ServiceClient, ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { fromCredit, withOverflow } from '../../cluster/rpc/sources.js';
-import { ClusterError } from '../../base/errors.js';
-import type { RpcFixture } from './rpc-fixture.js';
+} from '../../cluster/rpc/contract.ts';
+import type { ServiceClient, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { fromCredit, withOverflow } from '../../cluster/rpc/sources.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { RpcFixture } from './rpc-fixture.ts';
 
 const positive: NonNullable<MethodOptions<number, number>['input']> = {
   '~standard': {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../cluster/rpc/contract.js';
-import { mayHaveRun } from '../../base/errors.js';
-import { checkRpcBounds } from './rpc-bounds.js';
-import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.js';
-import { sample, SampleServer } from './rpc-sample-server.js';
-import { describeCases, type TestRunner } from './suite.js';
+import { call, defineService } from '../../cluster/rpc/contract.ts';
+import { mayHaveRun } from '../../base/errors.ts';
+import { checkRpcBounds } from './rpc-bounds.ts';
+import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.ts';
+import { sample, SampleServer } from './rpc-sample-server.ts';
+import { describeCases, type TestRunner } from './suite.ts';
 
 /**
  * Tests that calls work over an implementation of `Links`. Node `one` calls the `sample` service of node `two`.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { RuleMessage, RuleNode } from '../../features/rules/api.js';
-import { describeCases, type TestRunner } from './suite.js';
+import type { RuleMessage, RuleNode } from '../../features/rules/api.ts';
+import { describeCases, type TestRunner } from './suite.ts';
 
 /** A new rule node, with sample messages and their expected outputs. */
 export interface RuleNodeFixture {

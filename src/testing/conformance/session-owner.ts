@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { must } from '../../base/assert.js';
-import { CancelSource } from '../../base/cancel.js';
-import type { DeviceClient } from '../../features/devices/api/device.js';
+import { must } from '../../base/assert.ts';
+import { CancelSource } from '../../base/cancel.ts';
+import type { DeviceClient } from '../../features/devices/api/device.ts';
 import type {
   SessionGrant,
   SessionOwner,
   SessionRefusal,
   SessionRequest,
-} from '../../features/devices/api/session-owner.js';
-import { describeCases, type TestRunner, type Waiter } from './suite.js';
+} from '../../features/devices/api/session-owner.ts';
+import { describeCases, type TestRunner, type Waiter } from './suite.ts';
 
 /** An owner that admits every client. */
 export interface SessionOwnerFixture extends Waiter {

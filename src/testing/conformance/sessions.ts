@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../base/assert.js';
-import type { DeviceClient, DeviceRef, Sessions } from '../../features/devices/api/device.js';
-import { describeCases, type TestRunner } from './suite.js';
+import { must } from '../../base/assert.ts';
+import type { DeviceClient, DeviceRef, Sessions } from '../../features/devices/api/device.ts';
+import { describeCases, type TestRunner } from './suite.ts';
 
 /**
  * Tests that every table of sessions must pass. A session binds a device to the client (connection) that currently

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../base/text.js';
-import type { StateStore, StateTable } from '../../io/storage/state-store.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
+import { bytesToText, textToBytes } from '../../base/text.ts';
+import type { StateStore, StateTable } from '../../io/storage/state-store.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.ts';
 
 /** An empty store, created for each test. */
 export interface StateStoreFixture extends Waiter {

@@ -1,16 +1,16 @@
-import { choice, code, converted, count, duration, fields, list, text } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import type { Duration } from '../../config/units.js';
-import { ClusterError, errorText, readField } from '../../base/errors.js';
-import { pickRandom, SeededRandom } from '../../base/random.js';
-import { loadFeatures } from '../../host/feature.js';
-import { features } from '../../node/features.js';
-import { hasFakeTimers } from '../real-sandbox.js';
-import { drawSteps, type FaultKind, faultKinds, type Plan, formatPlan, shrinkPlan, parsePlan } from './plan.js';
-import { type Failure, ProgramRun, type RunResult, type RunSettings } from './program-run.js';
-import type { ProgramTest, SimWorld } from './program-test.js';
-import { formatStory } from './story.js';
-import { rsocketLogins } from '../../node/logins/rsocket-feature.js';
+import { choice, code, converted, count, duration, fields, list, text } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import type { Duration } from '../../config/units.ts';
+import { ClusterError, errorText, readField } from '../../base/errors.ts';
+import { pickRandom, SeededRandom } from '../../base/random.ts';
+import { loadFeatures } from '../../host/feature.ts';
+import { features } from '../../node/features.ts';
+import { hasFakeTimers } from '../real-sandbox.ts';
+import { drawSteps, type FaultKind, faultKinds, type Plan, formatPlan, shrinkPlan, parsePlan } from './plan.ts';
+import { type Failure, ProgramRun, type RunResult, type RunSettings } from './program-run.ts';
+import type { ProgramTest, SimWorld } from './program-test.ts';
+import { formatStory } from './story.ts';
+import { rsocketLogins } from '../../node/logins/rsocket-feature.ts';
 
 /** Options of `exploreFaults`. */
 export interface ExploreOptions {

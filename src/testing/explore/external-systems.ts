@@ -1,9 +1,9 @@
 import { types } from 'node:util';
-import { after } from '../../base/clock.js';
-import { cloneData, notData } from '../../base/data.js';
-import type { External } from './program-test.js';
-import type { ProgramTime, ProgramTimer, SimProcess } from './program-time.js';
-import { errorToLine, type StoryLine, formatValue } from './story.js';
+import { after } from '../../base/clock.ts';
+import { cloneData, notData } from '../../base/data.ts';
+import type { External } from './program-test.ts';
+import type { ProgramTime, ProgramTimer, SimProcess } from './program-time.ts';
+import { errorToLine, type StoryLine, formatValue } from './story.ts';
 
 type Callback = (...args: unknown[]) => unknown;
 /** The simulated process that makes a call, and the source location (`place`) of that call in the program. */

@@ -3,7 +3,7 @@
  * nodes. This file draws the parts of a plan at random, converts a plan to and from the replay string, and shrinks a
  * failing plan to a minimal one.
  */
-import { pickRandom, type Random } from '../../base/random.js';
+import { pickRandom, type Random } from '../../base/random.ts';
 
 /**
  * The faults that can be injected into a node.

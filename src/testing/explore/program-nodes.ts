@@ -1,11 +1,11 @@
-import { must } from '../../base/assert.js';
-import type { Connections } from '../../io/transport/connections.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import type { NodeOptions } from '../../node/options/node-options.js';
-import type { SimCluster } from '../sim-cluster.js';
-import { allNodes, type Fault } from './plan.js';
-import type { ProgramTime, SimProcess } from './program-time.js';
-import { errorToLine } from './story.js';
+import { must } from '../../base/assert.ts';
+import type { Connections } from '../../io/transport/connections.ts';
+import type { ClusterNode } from '../../node/cluster-node.ts';
+import type { NodeOptions } from '../../node/options/node-options.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import { allNodes, type Fault } from './plan.ts';
+import type { ProgramTime, SimProcess } from './program-time.ts';
+import { errorToLine } from './story.ts';
 
 /** Callbacks from the nodes to their `ProgramRun`. */
 export interface NodesHooks {

@@ -1,21 +1,21 @@
 import { types } from 'node:util';
-import { isSystemService } from '../../cluster/access/system-names.js';
-import type { ServerInterceptor } from '../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../base/errors.js';
-import { completeLogger, createLogger, type Logger, silentLogger } from '../../base/logger.js';
-import { pickRandom, type Random } from '../../base/random.js';
-import { every } from '../../base/time/every.js';
-import { endsInTime, within } from '../../base/time/waiting.js';
-import { adaptLogger } from '../../io/nodejs/choose-logger.js';
-import type { NodeOptions } from '../../node/options/node-options.js';
-import { Sandbox, type Sandboxed } from '../real-sandbox.js';
-import { SimCluster } from '../sim-cluster.js';
-import { ExternalSystems } from './external-systems.js';
-import { allNodes, drawFault, type Fault, type FaultKind, type Plan, type Step } from './plan.js';
-import { ProgramNodes } from './program-nodes.js';
-import { checkProgramTest, clientName, type ProgramTest, type SimWorld } from './program-test.js';
-import { idleDelayMs, ProgramTime, type SimProcess } from './program-time.js';
-import { errorToLine, findSourceLine, type StoryLine, formatValue } from './story.js';
+import { isSystemService } from '../../cluster/access/system-names.ts';
+import type { ServerInterceptor } from '../../cluster/rpc/service-types.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { completeLogger, createLogger, type Logger, silentLogger } from '../../base/logger.ts';
+import { pickRandom, type Random } from '../../base/random.ts';
+import { every } from '../../base/time/every.ts';
+import { endsInTime, within } from '../../base/time/waiting.ts';
+import { adaptLogger } from '../../io/nodejs/choose-logger.ts';
+import type { NodeOptions } from '../../node/options/node-options.ts';
+import { Sandbox, type Sandboxed } from '../real-sandbox.ts';
+import { SimCluster } from '../sim-cluster.ts';
+import { ExternalSystems } from './external-systems.ts';
+import { allNodes, drawFault, type Fault, type FaultKind, type Plan, type Step } from './plan.ts';
+import { ProgramNodes } from './program-nodes.ts';
+import { checkProgramTest, clientName, type ProgramTest, type SimWorld } from './program-test.ts';
+import { idleDelayMs, ProgramTime, type SimProcess } from './program-time.ts';
+import { errorToLine, findSourceLine, type StoryLine, formatValue } from './story.ts';
 
 export interface RunSettings {
   readonly createTest: (world: SimWorld) => ProgramTest;

@@ -1,8 +1,8 @@
-import { callback, code, fields, having, map } from '../../config/kinds.js';
-import { read } from '../../config/read.js';
-import { ClusterError } from '../../base/errors.js';
-import type { ClusterNode } from '../../node/cluster-node.js';
-import type { NodeOptions } from '../../node/options/node-options.js';
+import { callback, code, fields, having, map } from '../../config/kinds.ts';
+import { read } from '../../config/read.ts';
+import { ClusterError } from '../../base/errors.ts';
+import type { ClusterNode } from '../../node/cluster-node.ts';
+import type { NodeOptions } from '../../node/options/node-options.ts';
 
 /** The program that `exploreFaults` runs, and what must hold for it. A check fails if it throws or returns `false`. */
 export interface ProgramTest {

@@ -1,6 +1,6 @@
-import { after, type CancelTimer, type Clock, toWallMs, type WallMs } from '../../base/clock.js';
-import type { Random } from '../../base/random.js';
-import type { Simulator } from '../simulator.js';
+import { after, type CancelTimer, type Clock, toWallMs, type WallMs } from '../../base/clock.ts';
+import type { Random } from '../../base/random.ts';
+import type { Simulator } from '../simulator.ts';
 
 /** The process of a node from one start to its end, or the test itself. */
 export interface SimProcess {

@@ -5,8 +5,8 @@
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { inspect, stripVTControlCharacters } from 'node:util';
-import { errorText, readField } from '../../base/errors.js';
-import { toFrames } from '../../base/handler-bugs.js';
+import { errorText, readField } from '../../base/errors.ts';
+import { toFrames } from '../../base/handler-bugs.ts';
 
 /** One event in the story of a run, which is the timeline that a failure prints. */
 export interface StoryLine {

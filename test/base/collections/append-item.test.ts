@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { appendItem, noItems } from '../../../src/base/collections/append-item.js';
+import { appendItem, noItems } from '../../../src/base/collections/append-item.ts';
 
 describe('base/collections/append-item', () => {
   it('keeps the order, and never changes the shared empty list', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { BoundedMap } from '../../../src/base/collections/bounded-map.js';
+import { BoundedMap } from '../../../src/base/collections/bounded-map.ts';
 
 describe('a bounded map', () => {
   it('evicts the least recently set entry, regardless of reads', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type Live, LiveList } from '../../../src/base/collections/live-list.js';
+import { type Live, LiveList } from '../../../src/base/collections/live-list.ts';
 
 class Item implements Live<Item> {
   liveNext: Item | undefined;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { SmallMap } from '../../../src/base/collections/small-map.js';
+import { SmallMap } from '../../../src/base/collections/small-map.ts';
 
 const keys = ['', 'a', 'b'];
 

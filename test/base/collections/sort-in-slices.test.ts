@@ -1,6 +1,6 @@
 import { deepEqual, ok } from 'node:assert/strict';
-import { sortInSlices } from '../../../src/base/collections/sort-in-slices.js';
-import { countSteps, finishNow } from '../../../src/base/time/slices.js';
+import { sortInSlices } from '../../../src/base/collections/sort-in-slices.ts';
+import { countSteps, finishNow } from '../../../src/base/time/slices.ts';
 
 describe('sorting in slices', () => {
   const itemsOf = (length: number) => Array.from({ length }, (_, at) => ({ at, rank: (at * 7919) % 101 }));

@@ -1,5 +1,5 @@
 import { deepEqual, equal } from 'node:assert/strict';
-import { compareKeys, SortedRecords } from '../../../src/base/collections/sorted-records.js';
+import { compareKeys, SortedRecords } from '../../../src/base/collections/sorted-records.ts';
 
 describe('sorted records', () => {
   it('match a Map while their chunks are split and removed', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { drawUnit, SeededRandom } from '../../../src/base/random.js';
-import { SplitMap } from '../../../src/base/collections/split-map.js';
+import { drawUnit, SeededRandom } from '../../../src/base/random.ts';
+import { SplitMap } from '../../../src/base/collections/split-map.ts';
 
 describe('SplitMap', () => {
   it('has the same entries as a Map, before and after it is split', () => {

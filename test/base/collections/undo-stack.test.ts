@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { UndoStack } from '../../../src/base/collections/undo-stack.js';
+import { UndoStack } from '../../../src/base/collections/undo-stack.ts';
 
 describe('undo stack', () => {
   it('runs every step once, the newest first, also when steps fail', async () => {

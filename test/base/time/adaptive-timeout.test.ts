@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { AdaptiveTimeout } from '../../../src/base/time/adaptive-timeout.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { AdaptiveTimeout } from '../../../src/base/time/adaptive-timeout.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('an adaptive timeout', () => {
   it('tracks the slowest response of the last ten seconds, up to three times the default', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { Alarm } from '../../../src/base/time/alarm.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { Alarm } from '../../../src/base/time/alarm.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('an alarm', () => {
   it('fires once at the earliest requested time, and can be set again until it is stopped', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { SeededRandom } from '../../../src/base/random.js';
-import { retryDelayMs } from '../../../src/base/time/backoff.js';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { retryDelayMs } from '../../../src/base/time/backoff.ts';
 
 describe('backoff', () => {
   const backoff = { backoffMs: 100, backoffMaxMs: 1000 };

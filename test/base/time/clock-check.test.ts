@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs, toWallMs } from '../../../src/base/clock.js';
-import { ClockCheck, probationMs } from '../../../src/base/time/clock-check.js';
+import { toMonotonicMs, toWallMs } from '../../../src/base/clock.ts';
+import { ClockCheck, probationMs } from '../../../src/base/time/clock-check.ts';
 
 const minuteMs = 60_000;
 const hourMs = 3_600_000;

@@ -1,6 +1,6 @@
 import { deepEqual, equal } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { findEpochMs, findIsoTimeMs } from '../../../src/base/time/epoch.js';
+import { findEpochMs, findIsoTimeMs } from '../../../src/base/time/epoch.ts';
 
 describe('external timestamps', () => {
   it('parse to the same time in every unit, and with a fraction of any length', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { every } from '../../../src/base/time/every.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { every } from '../../../src/base/time/every.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a periodic task', () => {
   it('runs until it is cancelled, from outside or by itself', () => {

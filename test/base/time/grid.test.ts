@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/base/clock.js';
-import { atGrid, atGridBefore, onGrid } from '../../../src/base/time/grid.js';
-import { SimHost } from '../../../src/testing/simulator-host.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { after } from '../../../src/base/clock.ts';
+import { atGrid, atGridBefore, onGrid } from '../../../src/base/time/grid.ts';
+import { SimHost } from '../../../src/testing/simulator-host.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a task on the time grid', () => {
   it('shares one timer per tick with other tasks, regardless of when it started', () => {

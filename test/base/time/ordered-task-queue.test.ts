@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { OrderedTaskQueue } from '../../../src/base/time/ordered-task-queue.js';
-import { payloadBytesMax } from '../../../src/base/limits.js';
-import { type Sliced, SliceQueue } from '../../../src/base/time/slices.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { OrderedTaskQueue } from '../../../src/base/time/ordered-task-queue.ts';
+import { payloadBytesMax } from '../../../src/base/limits.ts';
+import { type Sliced, SliceQueue } from '../../../src/base/time/slices.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 function open(): {
   sim: Simulator;

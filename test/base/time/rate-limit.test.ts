@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { KeyLimit, RateLimit, WindowLimit } from '../../../src/base/time/rate-limit.js';
+import { KeyLimit, RateLimit, WindowLimit } from '../../../src/base/time/rate-limit.ts';
 
 describe('a rate limit', () => {
   it('allows its burst immediately, then its rate, and accumulates no more than its burst', () => {

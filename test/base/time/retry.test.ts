@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../src/base/cancel.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { retry, retryPauseMs, type RetryPlan, retryWhile } from '../../../src/base/time/retry.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { retry, retryPauseMs, type RetryPlan, retryWhile } from '../../../src/base/time/retry.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('retry', () => {
   const pace = { budget: 'test', pause: 100 };

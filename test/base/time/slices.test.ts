@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { Backlog } from '../../../src/base/backlog.js';
-import { type Sliced, SliceQueue } from '../../../src/base/time/slices.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { Backlog } from '../../../src/base/backlog.ts';
+import { type Sliced, SliceQueue } from '../../../src/base/time/slices.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a queue of sliced work', () => {
   it('runs one slice at a time, in order, and continues after a task fails or is dropped', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { Ticker } from '../../../src/base/time/ticker.js';
-import { SimHost } from '../../../src/testing/simulator-host.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { Ticker } from '../../../src/base/time/ticker.ts';
+import { SimHost } from '../../../src/testing/simulator-host.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a ticker', () => {
   let simulator: Simulator;

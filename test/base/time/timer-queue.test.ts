@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { TimerQueue } from '../../../src/base/time/timer-queue.js';
+import { TimerQueue } from '../../../src/base/time/timer-queue.ts';
 
 describe('a timer queue', () => {
   it('matches a sorted list, and preserves insertion order for equal times', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { after, type Clock, type MonotonicMs, toMonotonicMs } from '../../../src/base/clock.js';
-import { TimerWheel, type WheelEntry } from '../../../src/base/time/timer-wheel.js';
-import { SimHost } from '../../../src/testing/simulator-host.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { after, type Clock, type MonotonicMs, toMonotonicMs } from '../../../src/base/clock.ts';
+import { TimerWheel, type WheelEntry } from '../../../src/base/time/timer-wheel.ts';
+import { SimHost } from '../../../src/testing/simulator-host.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('timer wheel', () => {
   it('fires deadlines at their tick, never early', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { TurnBudget } from '../../../src/base/time/turn-budget.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { TurnBudget } from '../../../src/base/time/turn-budget.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the budget of a turn', () => {
   it('queues later tasks in order, even small ones, and continues after a task fails', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'mocha';
-import { type Clock, toMonotonicMs, toWallMs } from '../../../src/base/clock.js';
-import { TurnClock } from '../../../src/base/time/turn-clock.js';
+import { type Clock, toMonotonicMs, toWallMs } from '../../../src/base/clock.ts';
+import { TurnClock } from '../../../src/base/time/turn-clock.ts';
 
 describe('turn clock', () => {
   it('reads the clock once per synchronous run', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { after, type CancelTimer, type MonotonicMs } from '../../../src/base/clock.js';
-import { Listeners } from '../../../src/base/listeners.js';
-import { endsInTime, nextTurn, sleep, waitFor, waitUntil, within } from '../../../src/base/time/waiting.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../../src/base/clock.ts';
+import { Listeners } from '../../../src/base/listeners.ts';
+import { endsInTime, nextTurn, sleep, waitFor, waitUntil, within } from '../../../src/base/time/waiting.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** Knows the timers that have neither fired nor been cancelled. */
 class CountingClock extends Simulator {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type Clock, toMonotonicMs, toWallMs } from '../../../src/base/clock.js';
-import { whenOverdue } from '../../../src/base/time/when-overdue.js';
+import { type Clock, toMonotonicMs, toWallMs } from '../../../src/base/clock.ts';
+import { whenOverdue } from '../../../src/base/time/when-overdue.ts';
 
 describe('the overdue check for a peer', () => {
   it('runs at its deadline, at the end of the turn', () => {

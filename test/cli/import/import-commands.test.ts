@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { RealBrokers } from '../../integration/real-brokers.js';
-import { makeCommandLine } from '../cli-fixture.js';
+import { RealBrokers } from '../../integration/real-brokers.ts';
+import { makeCommandLine } from '../cli-fixture.ts';
 
 async function scalebus(...words: string[]): Promise<string> {
   const { run, terminal } = makeCommandLine();

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { basename, dirname } from 'node:path';
 import * as fc from 'fast-check';
 import { parse } from 'yaml';
-import { documentsToYaml } from '../../../src/cli/import/import-file.js';
-import type { ImportResult } from '../../../src/cli/import/import-format.js';
-import { mosquittoFormat } from '../../../src/cli/import/mosquitto-format.js';
-import { configFileFields } from '../../../src/cli/config-fields.js';
-import { read } from '../../../src/config/read.js';
-import { readField } from '../../../src/base/errors.js';
-import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.js';
+import { documentsToYaml } from '../../../src/cli/import/import-file.ts';
+import type { ImportResult } from '../../../src/cli/import/import-format.ts';
+import { mosquittoFormat } from '../../../src/cli/import/mosquitto-format.ts';
+import { configFileFields } from '../../../src/cli/config-fields.ts';
+import { read } from '../../../src/config/read.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.ts';
 
 function convert(text: string, others: Readonly<Record<string, string>> = {}): Promise<ImportResult> {
   const paths = Object.keys(others);

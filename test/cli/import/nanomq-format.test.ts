@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { parseAllDocuments } from 'yaml';
-import { type HoconValue, readHocon } from '../../../src/cli/import/hocon.js';
-import { documentsToYaml } from '../../../src/cli/import/import-file.js';
-import { nanomqFormat } from '../../../src/cli/import/nanomq-format.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { readSources } from '../../../src/state/resources/read-sources.js';
-import { BridgeLab } from '../../features/bridges/bridge-lab.js';
+import { type HoconValue, readHocon } from '../../../src/cli/import/hocon.ts';
+import { documentsToYaml } from '../../../src/cli/import/import-file.ts';
+import { nanomqFormat } from '../../../src/cli/import/nanomq-format.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { readSources } from '../../../src/state/resources/read-sources.ts';
+import { BridgeLab } from '../../features/bridges/bridge-lab.ts';
 
 const path = '/n/nanomq.conf';
 

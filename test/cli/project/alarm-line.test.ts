@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { toAlarmLine } from '../../../src/cli/project/alarm-line.js';
+import { toAlarmLine } from '../../../src/cli/project/alarm-line.ts';
 
 describe('the line that scalebus dev prints for an alarm', () => {
   const alarm = { rule: 'too-hot', key: 'b1', severity: 'critical' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findProblems, mayComeFromProject } from '../../../src/cli/project/dev-resources.js';
-import type { NodeReport } from '../../../src/state/resources/api.js';
-import { Plant } from '../../state/resources/plant.js';
+import { findProblems, mayComeFromProject } from '../../../src/cli/project/dev-resources.ts';
+import type { NodeReport } from '../../../src/state/resources/api.ts';
+import { Plant } from '../../state/resources/plant.ts';
 
 const ready: NodeReport = { node: 'c', state: 'ready', revision: 1, parts: [], resources: [] };
 const waiting: NodeReport = {

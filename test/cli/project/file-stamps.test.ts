@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { SaveDetector } from '../../../src/cli/project/file-stamps.js';
+import { SaveDetector } from '../../../src/cli/project/file-stamps.ts';
 
 describe('the file watcher of a project', () => {
   let folder: string;

@@ -3,10 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { resolveNodeConfig } from '../../../src/cli/node-config.js';
-import { initProject } from '../../../src/cli/project/init-project.js';
-import { findNodeFiles } from '../../../src/cli/project/project-layout.js';
-import { readNamedBlock } from '../../docs/snippets.js';
+import { resolveNodeConfig } from '../../../src/cli/node-config.ts';
+import { initProject } from '../../../src/cli/project/init-project.ts';
+import { findNodeFiles } from '../../../src/cli/project/project-layout.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
 
 const tutorial = 'docs/tutorials/device-platform.md';
 

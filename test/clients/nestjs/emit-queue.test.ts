@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
-import { EmitQueue } from '../../../src/clients/nestjs/emit-queue.js';
+import { type Clock, toMonotonicMs } from '../../../src/base/clock.ts';
+import { EmitQueue } from '../../../src/clients/nestjs/emit-queue.ts';
 
 describe('the queue of events in a NestJS client', () => {
   /** Eight events of this size may be unconfirmed. */

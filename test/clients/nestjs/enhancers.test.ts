@@ -25,7 +25,7 @@ import { map, type Observable, of, throwError } from 'rxjs';
 import { type BusEvent, call, type CallContext, defineService, stream } from 'scalebus';
 import { Respond, ScalebusModule, type ScalebusModuleOptions, Serve, Subscribe } from 'scalebus/nestjs';
 import { SimCluster } from 'scalebus/testing';
-import { silentLogger } from '../../../src/base/logger.js';
+import { silentLogger } from '../../../src/base/logger.ts';
 
 const text = call<string, string>();
 const methods = { echo: text, wipe: text, fail: text, plain: text, list: stream<void, number>() };

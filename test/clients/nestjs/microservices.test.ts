@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { Controller, type INestMicroservice, ParseIntPipe } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
 import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
 import { finalize, lastValueFrom, NEVER, type Observable, range, toArray } from 'rxjs';
 import type { BusEvent, CallContext, ClusterNode } from 'scalebus';
 import { nodeToken, ScalebusModule } from 'scalebus/nestjs';
 import { ScalebusClient, ScalebusServer, type ScalebusServerOptions } from 'scalebus/nestjs/microservices';
 import { SimCluster } from 'scalebus/testing';
-
-// The await makes mocha load this file as an ES module. Otherwise tsx loads a second copy of NestJS as CommonJS.
-const { NestFactory } = await import('@nestjs/core');
 
 @Controller()
 class Orders {

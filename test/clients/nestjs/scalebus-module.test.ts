@@ -15,8 +15,8 @@ import {
 import { clientToken, InjectClient, InjectNode, Respond, ScalebusModule, Serve, Subscribe } from 'scalebus/nestjs';
 import { SimCluster } from 'scalebus/testing';
 import { z } from 'zod';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { startHttpApp } from './http-app.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { startHttpApp } from './http-app.ts';
 
 const names = defineService('names', { version: '1.0.0', methods: { own: call<void, string>() } });
 

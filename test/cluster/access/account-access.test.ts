@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
-import { type Accounts, resolveAccess, type Roles } from '../../../src/cluster/access/options.js';
-import { LiveAccess } from '../../../src/cluster/access/live-access.js';
+import { type Accounts, resolveAccess, type Roles } from '../../../src/cluster/access/options.ts';
+import { LiveAccess } from '../../../src/cluster/access/live-access.ts';
 
 const key = 'the secret of hall 1';
 const hash = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest();

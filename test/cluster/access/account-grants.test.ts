@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { noPermissions } from '../../../src/cluster/access/account-access.js';
-import { permissionsToGrants } from '../../../src/cluster/access/account-grants.js';
-import { matchesSegments, parsePattern } from '../../../src/base/topic.js';
-import { levelsCover, levelsOverlap } from '../../../src/io/mqtt/machine/topic-filter.js';
+import { noPermissions } from '../../../src/cluster/access/account-access.ts';
+import { permissionsToGrants } from '../../../src/cluster/access/account-grants.ts';
+import { matchesSegments, parsePattern } from '../../../src/base/topic.ts';
+import { levelsCover, levelsOverlap } from '../../../src/io/mqtt/machine/topic-filter.ts';
 
 const toPath = (...parts: string[]): fc.Arbitrary<string[]> =>
   fc.array(fc.constantFrom(...parts), { minLength: 1, maxLength: 3 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { allRights, key, TenantSite } from './tenant-site.js';
+import { allRights, key, TenantSite } from './tenant-site.ts';
 
 describe('the last administrator', function suite() {
   this.timeout(60_000);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { DeviceLabels } from '../../../src/cluster/access/device-labels.js';
+import { DeviceLabels } from '../../../src/cluster/access/device-labels.ts';
 
 describe('the labels that permissions depend on', () => {
   it('are reported only when they change', () => {

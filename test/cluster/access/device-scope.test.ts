@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { always } from '../../../src/cluster/access/grants.js';
-import { Principal } from '../../../src/cluster/access/principal.js';
-import { hasTopic } from '../../../src/cluster/access/scope.js';
-import { toRoutes } from '../../../src/console/route.js';
-import * as busTopics from '../../../src/features/devices/api/device-topic.js';
-import { stateTopic } from '../../../src/features/devices/directory/device-name.js';
-import { historyTopics } from '../../../src/features/history/intake/history-topics.js';
-import { loadOperations } from '../../../src/node/all-operations.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
+import { always } from '../../../src/cluster/access/grants.ts';
+import { Principal } from '../../../src/cluster/access/principal.ts';
+import { hasTopic } from '../../../src/cluster/access/scope.ts';
+import { toRoutes } from '../../../src/console/route.ts';
+import * as busTopics from '../../../src/features/devices/api/device-topic.ts';
+import { stateTopic } from '../../../src/features/devices/directory/device-name.ts';
+import { historyTopics } from '../../../src/features/history/intake/history-topics.ts';
+import { loadOperations } from '../../../src/node/all-operations.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.ts';
 
 const [own, foreign] = ['boiler/north1', 'boiler/south1'];
 const mqttTopics = ['report', 'event/open', 'command/fan', 'reply', 'ask/wanted', 'answer/wanted'];

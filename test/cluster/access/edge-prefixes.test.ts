@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { LiveAccess } from '../../../src/cluster/access/live-access.js';
-import { type Account, resolveAccess } from '../../../src/cluster/access/options.js';
+import { LiveAccess } from '../../../src/cluster/access/live-access.ts';
+import { type Account, resolveAccess } from '../../../src/cluster/access/options.ts';
 
 const key = new Uint8Array(32);
 const everything = { key, publish: ['/**'], subscribe: ['/**'], request: ['/**'] };

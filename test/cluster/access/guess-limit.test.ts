@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { GuessLimit, type LoginAttempt, type RefusedLogin } from '../../../src/cluster/access/guess-limit.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { textToBytes } from '../../../src/base/text.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { GuessLimit, type LoginAttempt, type RefusedLogin } from '../../../src/cluster/access/guess-limit.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 function create() {
   const clock = new Simulator({ seed: 1 });

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { findAddress } from '../../../src/base/address.js';
-import { must } from '../../../src/base/assert.js';
-import { readField } from '../../../src/base/errors.js';
-import { runningBrokersOf } from '../../../src/features/broker/running-brokers.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import { connectPacket } from '../../features/broker/gateway/mqtt-fixture.js';
-import { key, TenantSite } from './tenant-site.js';
+import { findAddress } from '../../../src/base/address.ts';
+import { must } from '../../../src/base/assert.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { runningBrokersOf } from '../../../src/features/broker/running-brokers.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import { connectPacket } from '../../features/broker/gateway/mqtt-fixture.ts';
+import { key, TenantSite } from './tenant-site.ts';
 
 const numbers = [1, 2, 3, 4, 5];
 

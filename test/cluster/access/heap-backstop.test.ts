@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { AccountAccess, noPermissions } from '../../../src/cluster/access/account-access.js';
-import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
-import { LiveAccess } from '../../../src/cluster/access/live-access.js';
-import type { Payer } from '../../../src/cluster/access/machine/quotas.js';
-import { Usage } from '../../../src/cluster/access/usage.js';
-import { LinkAccounts } from '../../../src/cluster/rpc/serving/link-accounts.js';
-import type { DeviceClient, Sessions } from '../../../src/features/devices/api/device.js';
-import { ClientCharges } from '../../../src/features/devices/gateway/client-charges.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { AccountAccess, noPermissions } from '../../../src/cluster/access/account-access.ts';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.ts';
+import { LiveAccess } from '../../../src/cluster/access/live-access.ts';
+import type { Payer } from '../../../src/cluster/access/machine/quotas.ts';
+import { Usage } from '../../../src/cluster/access/usage.ts';
+import { LinkAccounts } from '../../../src/cluster/rpc/serving/link-accounts.ts';
+import type { DeviceClient, Sessions } from '../../../src/features/devices/api/device.ts';
+import { ClientCharges } from '../../../src/features/devices/gateway/client-charges.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const limitBytes = 1e8;
 const payer = (owner: string): Payer => ({ owner, quotas: {} });

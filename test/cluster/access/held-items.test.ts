@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { HeldItems } from '../../../src/cluster/access/held-items.js';
+import { HeldItems } from '../../../src/cluster/access/held-items.ts';
 
 describe('the held items of a stream', () => {
   it('release everything that they have reserved, whichever item is refused', () => {

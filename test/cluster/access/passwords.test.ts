@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { isPasswordHash, Passwords } from '../../../src/cluster/access/passwords.js';
-import type { Scrypt } from '../../../src/base/secrets.js';
-import { textToBytes } from '../../../src/base/text.js';
-import { nodeScrypt } from '../../../src/io/nodejs/node-scrypt.js';
-import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
+import { isPasswordHash, Passwords } from '../../../src/cluster/access/passwords.ts';
+import type { Scrypt } from '../../../src/base/secrets.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import { nodeScrypt } from '../../../src/io/nodejs/node-scrypt.ts';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.ts';
 
 const secrets = new NodeSecrets();
 const right = textToBytes('correct horse');

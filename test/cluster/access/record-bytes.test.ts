@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { RecordBytes } from '../../../src/cluster/access/record-bytes.js';
+import { RecordBytes } from '../../../src/cluster/access/record-bytes.ts';
 
 describe('the memory limit for device records', () => {
   it('blocks large records of the largest tenant first, those of other tenants last, and never a small fleet', () => {

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { generate } from 'mqtt-packet';
-import { laneDeliveryWeight } from '../../../src/cluster/bus/lanes/lane-load.js';
+import { laneDeliveryWeight } from '../../../src/cluster/bus/lanes/lane-load.ts';
 import {
   acknowledgedDeliveryWeight,
   remoteDeliveriesMax,
   tenantTurnsOf,
-} from '../../../src/cluster/bus/tenant-turns.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { Budget } from '../../../src/expression/budget.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { sinksContract } from '../../../src/state/sinks/sinks-contract.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
-import { publish, subscribe, TenantSite } from './tenant-site.js';
+} from '../../../src/cluster/bus/tenant-turns.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { Budget } from '../../../src/expression/budget.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { sinksContract } from '../../../src/state/sinks/sinks-contract.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.ts';
+import { publish, subscribe, TenantSite } from './tenant-site.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const ruleCount = 50;

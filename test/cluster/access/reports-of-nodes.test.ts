@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { loadDevices } from '../../../src/features/devices/api/directory.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { allRights, key, TenantSite } from './tenant-site.js';
+import { readField } from '../../../src/base/errors.ts';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { loadDevices } from '../../../src/features/devices/api/directory.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { allRights, key, TenantSite } from './tenant-site.ts';
 
 const reportTopics = [
   '/device-state/boiler/b1',

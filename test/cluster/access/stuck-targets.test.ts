@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
-import { CancelSource } from '../../../src/base/cancel.js';
-import { Pending } from '../../../src/base/pending.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { RuleServices } from '../../../src/features/rules/api/rule-services.js';
-import { toTenantServices } from '../../../src/features/rules/cluster/tenant-rules.js';
-import { OutputTracker } from '../../../src/features/rules/output-tracker.js';
+import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.ts';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import { Pending } from '../../../src/base/pending.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { RuleServices } from '../../../src/features/rules/api/rule-services.ts';
+import { toTenantServices } from '../../../src/features/rules/cluster/tenant-rules.ts';
+import { OutputTracker } from '../../../src/features/rules/output-tracker.ts';
 import {
   ruleRequestsMin,
   serverRequestsMax,
   TenantRequests,
-} from '../../../src/features/rules/quota/tenant-requests.js';
-import { findStuckTargets } from '../../../src/features/rules/step-retries.js';
-import { wait } from '../../../src/features/rules/steps/step-parts.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+} from '../../../src/features/rules/quota/tenant-requests.ts';
+import { findStuckTargets } from '../../../src/features/rules/step-retries.ts';
+import { wait } from '../../../src/features/rules/steps/step-parts.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket } from 'mqtt-packet';
-import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
-import type { ConsoleApp } from '../../../src/console/console-app.js';
-import type { ConsoleResponse } from '../../../src/console/http-message.js';
-import { openConsole } from '../../../src/console/open-console.js';
-import { must } from '../../../src/base/assert.js';
-import { CancelSource } from '../../../src/base/cancel.js';
-import { textToBytes } from '../../../src/base/text.js';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
-import { settleLoading } from '../../settle-loading.js';
-import { Plant } from '../../state/resources/plant.js';
-import { findAddress } from '../../../src/base/address.js';
-import { sentToText } from '../../console/sent-text.js';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.ts';
+import type { ConsoleApp } from '../../../src/console/console-app.ts';
+import type { ConsoleResponse } from '../../../src/console/http-message.ts';
+import { openConsole } from '../../../src/console/open-console.ts';
+import { must } from '../../../src/base/assert.ts';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fixture.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { Plant } from '../../state/resources/plant.ts';
+import { findAddress } from '../../../src/base/address.ts';
+import { sentToText } from '../../console/sent-text.ts';
 
 /** The key of every account. */
 export const key = 'the key of each account';

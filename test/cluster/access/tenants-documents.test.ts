@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { allRights, TenantSite } from './tenant-site.js';
+import { allRights, TenantSite } from './tenant-site.ts';
 
 const listOf = (count: number, item = '1'): string => `[${`${item},`.repeat(count)}]`;
 const rule = (fields: string): string => `kind: rule\nname: r\nfrom: /a\n${fields}`;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { toEmbeddedSettings } from '../../../src/features/history/embedded/embedded-settings.js';
-import { findNodeDefinition } from '../../../src/features/history/history-definition.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { key, publish, TenantSite } from './tenant-site.js';
+import { must } from '../../../src/base/assert.ts';
+import { toEmbeddedSettings } from '../../../src/features/history/embedded/embedded-settings.ts';
+import { findNodeDefinition } from '../../../src/features/history/history-definition.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { key, publish, TenantSite } from './tenant-site.ts';
 
 const users = { acme: 'admin@acme', zeta: 'admin@zeta', root: 'root' };
 

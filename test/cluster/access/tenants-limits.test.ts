@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { noQuotas } from '../../../src/cluster/access/machine/quotas.js';
-import { Usage } from '../../../src/cluster/access/usage.js';
-import { readField } from '../../../src/base/errors.js';
-import { toLoginName } from '../../../src/base/tenant-names.js';
-import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
-import { loadDevices } from '../../../src/features/devices/api/directory.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { resourceContract } from '../../../src/state/resources/operations.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import { Plant } from '../../state/resources/plant.js';
-import { allRights, key, subscribe, TenantSite } from './tenant-site.js';
+import { noQuotas } from '../../../src/cluster/access/machine/quotas.ts';
+import { Usage } from '../../../src/cluster/access/usage.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { toLoginName } from '../../../src/base/tenant-names.ts';
+import { UserQuotas } from '../../../src/features/broker/user-quotas.ts';
+import { loadDevices } from '../../../src/features/devices/api/directory.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { resourceContract } from '../../../src/state/resources/operations.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import { Plant } from '../../state/resources/plant.ts';
+import { allRights, key, subscribe, TenantSite } from './tenant-site.ts';
 
 describe('a tenant', () => {
   let site: TenantSite;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { OwnedNames } from '../../../src/features/broker/access/owned-names.js';
-import { findBusTopic, findMqttTopic, filterToPattern } from '../../../src/io/mqtt/machine/topic-map.js';
-import { leave, message } from '../../features/broker/broker-fixture.js';
-import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
+import { readField } from '../../../src/base/errors.ts';
+import { OwnedNames } from '../../../src/features/broker/access/owned-names.ts';
+import { findBusTopic, findMqttTopic, filterToPattern } from '../../../src/io/mqtt/machine/topic-map.ts';
+import { leave, message } from '../../features/broker/broker-fixture.ts';
+import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.ts';
 
 const users = ['admin@acme', 'admin@zeta', 'root'];
 const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { AlarmPage, Mute } from '../../../src/features/rules/api/rule-state.js';
-import { key, TenantSite } from './tenant-site.js';
+import type { AlarmPage, Mute } from '../../../src/features/rules/api/rule-state.ts';
+import { key, TenantSite } from './tenant-site.ts';
 
 const rule = `kind: rule, name: r, from: '/device/boiler/{device}/x', each: device, alarm: { raise: true }, select: '[settings, labels]'`;
 const owners = [

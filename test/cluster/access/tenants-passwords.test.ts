@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { passwordsOf } from '../../../src/host/node-passwords.js';
-import { key, TenantSite } from './tenant-site.js';
+import { passwordsOf } from '../../../src/host/node-passwords.ts';
+import { key, TenantSite } from './tenant-site.ts';
 
 const hashOf = (cost: string): string => `$scrypt$${cost}$${'a'.repeat(22)}$${'a'.repeat(43)}`;
 const accountOf = (cost: string, more = ''): string =>

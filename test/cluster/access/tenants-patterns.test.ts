@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { permissionsToGrants } from '../../../src/cluster/access/account-grants.js';
-import { noPermissions } from '../../../src/cluster/access/account-access.js';
-import { PlainPattern } from '../../../src/base/topic.js';
-import { findHint } from '../../../src/features/rules/check/rule-hints.js';
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { RemovedDevices } from '../../../src/features/rules/state/removed-devices.js';
-import { TopicFilter } from '../../../src/state/streams/topic-filter.js';
-import { TenantSite } from './tenant-site.js';
+import { permissionsToGrants } from '../../../src/cluster/access/account-grants.ts';
+import { noPermissions } from '../../../src/cluster/access/account-access.ts';
+import { PlainPattern } from '../../../src/base/topic.ts';
+import { findHint } from '../../../src/features/rules/check/rule-hints.ts';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { RemovedDevices } from '../../../src/features/rules/state/removed-devices.ts';
+import { TopicFilter } from '../../../src/state/streams/topic-filter.ts';
+import { TenantSite } from './tenant-site.ts';
 
 /** Each stands for 256 patterns. */
 function wide(length: number, root = '/w'): string[] {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { AlarmPage, ReceiverInfo, ReceiverTest } from '../../../src/features/rules/api/rule-state.js';
-import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.js';
-import { receiverOf, ruleOf } from '../../features/rules/receivers/receiver-site.js';
-import { TenantSite } from './tenant-site.js';
+import type { AlarmPage, ReceiverInfo, ReceiverTest } from '../../../src/features/rules/api/rule-state.ts';
+import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.ts';
+import { receiverOf, ruleOf } from '../../features/rules/receivers/receiver-site.ts';
+import { TenantSite } from './tenant-site.ts';
 
 const acme = 'admin@acme';
 

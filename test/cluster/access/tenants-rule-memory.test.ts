@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import { subscribe, TenantSite } from './tenant-site.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import { subscribe, TenantSite } from './tenant-site.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { toClusterName } from '../../../src/base/tenant-names.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import { key, subscribe, TenantSite } from './tenant-site.js';
+import { readField } from '../../../src/base/errors.ts';
+import { toClusterName } from '../../../src/base/tenant-names.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import { key, subscribe, TenantSite } from './tenant-site.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { changeEntry } from '../../../src/features/devices/directory/device-entry.js';
-import { markEntry } from '../../../src/features/devices/directory/sealed-secrets.js';
-import { TenantSite } from './tenant-site.js';
+import { changeEntry } from '../../../src/features/devices/directory/device-entry.ts';
+import { markEntry } from '../../../src/features/devices/directory/sealed-secrets.ts';
+import { TenantSite } from './tenant-site.ts';
 
 describe('the secrets of the device of a tenant', () => {
   const device = 'tenant--acme.boiler/b1';

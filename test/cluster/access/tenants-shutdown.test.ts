@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
-import { must } from '../../../src/base/assert.js';
-import { after } from '../../../src/base/clock.js';
-import { readField } from '../../../src/base/errors.js';
-import { runningBrokersOf } from '../../../src/features/broker/running-brokers.js';
-import type { UsageReport } from '../../../src/state/resources/tenants/tenant-wires.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import { startBrokers, TenantSite } from './tenant-site.js';
+import { remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.ts';
+import { must } from '../../../src/base/assert.ts';
+import { after } from '../../../src/base/clock.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { runningBrokersOf } from '../../../src/features/broker/running-brokers.ts';
+import type { UsageReport } from '../../../src/state/resources/tenants/tenant-wires.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import { startBrokers, TenantSite } from './tenant-site.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const user = 'admin@acme';

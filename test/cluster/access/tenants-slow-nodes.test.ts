@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { busRootOf } from '../../../src/base/tenant-names.js';
-import { partsOf } from '../../../src/state/placement/feature.js';
-import { NodePlacement } from '../../../src/state/placement/node-placement.js';
-import { ResourceRunner } from '../../../src/state/resources/resource-runner.js';
-import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { TenantSite } from './tenant-site.js';
+import { busRootOf } from '../../../src/base/tenant-names.ts';
+import { partsOf } from '../../../src/state/placement/feature.ts';
+import { NodePlacement } from '../../../src/state/placement/node-placement.ts';
+import { ResourceRunner } from '../../../src/state/resources/resource-runner.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { TenantSite } from './tenant-site.ts';
 
 describe('a tenant that waits for its change', () => {
   afterEach(() => mock.restoreAll());

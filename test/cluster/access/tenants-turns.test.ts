@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { takeoverDeliveriesMax, tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
-import { readField } from '../../../src/base/errors.js';
-import { Budget } from '../../../src/expression/budget.js';
-import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { message } from '../../features/broker/broker-fixture.js';
-import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
-import { key, TenantSite } from './tenant-site.js';
+import { takeoverDeliveriesMax, tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { Budget } from '../../../src/expression/budget.ts';
+import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
+import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.ts';
+import { key, TenantSite } from './tenant-site.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const ruleCount = 50;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { LiveAccess } from '../../../src/cluster/access/live-access.js';
-import { AccountAccess, noPermissions } from '../../../src/cluster/access/account-access.js';
-import { mergeQuotas } from '../../../src/cluster/access/quota-fields.js';
-import type { ResourceKind, Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
-import { Usage } from '../../../src/cluster/access/usage.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { LiveAccess } from '../../../src/cluster/access/live-access.ts';
+import { AccountAccess, noPermissions } from '../../../src/cluster/access/account-access.ts';
+import { mergeQuotas } from '../../../src/cluster/access/quota-fields.ts';
+import type { ResourceKind, Payer, Quotas } from '../../../src/cluster/access/machine/quotas.ts';
+import { Usage } from '../../../src/cluster/access/usage.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const payer = (owner: string, quotas: Quotas = {}): Payer => ({ owner, quotas });
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { range } from 'rxjs';
-import type { EventHandler } from '../../../src/cluster/bus/api.js';
-import { TestCluster } from './three-nodes.js';
+import type { EventHandler } from '../../../src/cluster/bus/api.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('the asynchronous context of an event handler', () => {
   const user = new AsyncLocalStorage<string>();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { jsonCodec } from '../../../src/io/codec/json-codec.js';
-import { layerCodec } from '../../../src/io/codec/layered-codec.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import type { BusFault } from '../../../src/cluster/bus/api.js';
-import type { Codec, LaneCodec } from '../../../src/io/codec/api.js';
-import { TestCluster } from './three-nodes.js';
+import { jsonCodec } from '../../../src/io/codec/json-codec.ts';
+import { layerCodec } from '../../../src/io/codec/layered-codec.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import type { BusFault } from '../../../src/cluster/bus/api.ts';
+import type { Codec, LaneCodec } from '../../../src/io/codec/api.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('a custom event codec', () => {
   it('is used between nodes that have it, and MessagePack with the others, in both directions', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/base/clock.js';
-import type { Gap } from '../../../src/cluster/bus/api.js';
-import { TestCluster } from './three-nodes.js';
-import { collectGarbage } from '../../collect-garbage.js';
+import { after } from '../../../src/base/clock.ts';
+import type { Gap } from '../../../src/cluster/bus/api.ts';
+import { TestCluster } from './three-nodes.ts';
+import { collectGarbage } from '../../collect-garbage.ts';
 
 describe('bus/confirm', () => {
   it('waits for every delivery to a node, whichever lane is faster', async () => {

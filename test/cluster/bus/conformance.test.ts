@@ -1,9 +1,9 @@
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { checkBus } from './conformance/bus.js';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { TestCluster } from './three-nodes.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { checkBus } from './conformance/bus.ts';
+import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { TestCluster } from './three-nodes.ts';
 
 const runner = { describe, it };
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a bus without a node', () => {
   it('needs no options and has all features of a bus', async () => {

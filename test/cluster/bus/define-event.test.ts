@@ -1,7 +1,7 @@
 import { deepEqual, throws } from 'node:assert/strict';
 import { z } from 'zod';
-import { createLocalBus, defineEvent } from '../../../src/index.js';
-import { TestCluster } from './three-nodes.js';
+import { createLocalBus, defineEvent } from '../../../src/index.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('defineEvent', () => {
   const report = defineEvent(

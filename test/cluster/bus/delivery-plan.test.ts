@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import type { SubscribeOptions } from '../../../src/cluster/bus/api.js';
-import { buildPlan } from '../../../src/cluster/bus/delivery-plan.js';
-import { TopicTrie } from '../../../src/cluster/bus/machine/topic-trie.js';
-import { resolveSubscribeOptions } from '../../../src/cluster/bus/subscribe-options.js';
-import { Subscriber } from '../../../src/cluster/bus/subscriber.js';
-import { createSubscriptionFilter } from '../../../src/cluster/bus/subscription-filter.js';
-import { SpentClock } from '../../spent-clock.js';
+import type { SubscribeOptions } from '../../../src/cluster/bus/api.ts';
+import { buildPlan } from '../../../src/cluster/bus/delivery-plan.ts';
+import { TopicTrie } from '../../../src/cluster/bus/machine/topic-trie.ts';
+import { resolveSubscribeOptions } from '../../../src/cluster/bus/subscribe-options.ts';
+import { Subscriber } from '../../../src/cluster/bus/subscriber.ts';
+import { createSubscriptionFilter } from '../../../src/cluster/bus/subscription-filter.ts';
+import { SpentClock } from '../../spent-clock.ts';
 
 const filter = createSubscriptionFilter('/a');
 const host = { clock: new SpentClock(), onFault: () => undefined, onOverflow: () => undefined };

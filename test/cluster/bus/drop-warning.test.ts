@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { SubscribeOptions } from '../../../src/cluster/bus/api.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { createLogger, type LogFields } from '../../../src/base/logger.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { SubscribeOptions } from '../../../src/cluster/bus/api.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { createLogger, type LogFields } from '../../../src/base/logger.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the warning of a full subscription', () => {
   let simulator: Simulator;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { ClusterError } from '../../../src/base/errors.js';
-import { type LogFields, silentLogger } from '../../../src/base/logger.js';
-import type { GroupStrategy } from '../../../src/cluster/bus/api.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { defineEvent } from '../../../src/cluster/bus/define-event.js';
-import { readPatternInterest, writePatternInterest } from '../../../src/cluster/bus/machine/interest-row.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { SimCluster } from '../../../src/testing/index.js';
-import { TestCluster } from './three-nodes.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
+import type { GroupStrategy } from '../../../src/cluster/bus/api.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { defineEvent } from '../../../src/cluster/bus/define-event.ts';
+import { readPatternInterest, writePatternInterest } from '../../../src/cluster/bus/machine/interest-row.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import { TestCluster } from './three-nodes.ts';
 
 const topic = '/order/{id}/placed';
 const before = z.object({ cents: z.number() });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('explain', () => {
   it('returns the strategy name that the program passed, on every node', async () => {

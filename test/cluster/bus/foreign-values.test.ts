@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { createContext, runInContext } from 'node:vm';
-import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { decodeWith } from '../../../src/cluster/bus/schema.js';
-import { ClusterError, type ErrorCode } from '../../../src/base/errors.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import type { BusHooks, Draft } from '../../../src/cluster/bus/hooks.js';
-import type { BusEvent, BusFault } from '../../../src/cluster/bus/api.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
+import { decodeWith } from '../../../src/cluster/bus/schema.ts';
+import { ClusterError, type ErrorCode } from '../../../src/base/errors.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import type { BusHooks, Draft } from '../../../src/cluster/bus/hooks.ts';
+import type { BusEvent, BusFault } from '../../../src/cluster/bus/api.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** User code may throw, return and pass anything. */
 describe('the bus', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Gap } from '../../../src/cluster/bus/api.js';
-import { TestCluster } from './three-nodes.js';
+import type { Gap } from '../../../src/cluster/bus/api.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('bus/forgotten-window', () => {
   for (const overflow of ['drop-oldest', 'block'] as const) {

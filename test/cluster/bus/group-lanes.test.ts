@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/base/clock.js';
-import { ClusterError } from '../../../src/base/errors.js';
+import { after } from '../../../src/base/clock.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
 import {
   type BusSubscription,
   groupStrategies,
   type GroupStrategy,
   type SubscribeOptions,
-} from '../../../src/cluster/bus/api.js';
-import { TestCluster } from './three-nodes.js';
+} from '../../../src/cluster/bus/api.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('bus/lossless groups', () => {
   for (const strategy of groupStrategies) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Undelivered } from '../../../src/cluster/bus/event-bus.js';
-import { TestCluster } from './three-nodes.js';
+import type { Undelivered } from '../../../src/cluster/bus/event-bus.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('an event that arrives at a node where its group no longer has a member', () => {
   it('is reported to its publisher once, even if the first report was lost with its link', async () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { after } from '../../../src/base/clock.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { TestCluster } from './three-nodes.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
+import { after } from '../../../src/base/clock.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('bus/handler-meter', () => {
   it('measures how long events waited and how long their handler took', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { BusSubscription, EventHandler, SubscribeOptions } from '../../../src/cluster/bus/api.js';
-import { groupLoadCapability } from '../../../src/cluster/bus/lanes/load-reporter.js';
-import { TestCluster } from './three-nodes.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { BusSubscription, EventHandler, SubscribeOptions } from '../../../src/cluster/bus/api.ts';
+import { groupLoadCapability } from '../../../src/cluster/bus/lanes/load-reporter.ts';
+import { TestCluster } from './three-nodes.ts';
 
 const group = { name: 'mail', strategy: 'least-pending' } as const;
 const idle = (): void => undefined;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { firstValueFrom, Subject } from 'rxjs';
-import { awaitedHandler } from '../../../src/cluster/bus/bypass.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import type { EventBus, EventBusOptions } from '../../../src/cluster/bus/event-bus.js';
-import { decodeWith } from '../../../src/cluster/bus/schema.js';
-import { CancelSource } from '../../../src/base/cancel.js';
-import type { ClusterError } from '../../../src/base/errors.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { type BusEvent, type BusFault, groupStrategies, type OverflowPolicy } from '../../../src/cluster/bus/api.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { awaitedHandler } from '../../../src/cluster/bus/bypass.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import type { EventBus, EventBusOptions } from '../../../src/cluster/bus/event-bus.ts';
+import { decodeWith } from '../../../src/cluster/bus/schema.ts';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import type { ClusterError } from '../../../src/base/errors.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { type BusEvent, type BusFault, groupStrategies, type OverflowPolicy } from '../../../src/cluster/bus/api.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('bus/local', () => {
   describe('topics', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { laneTurnDeliveriesMax } from '../../../src/cluster/bus/lanes/in-lane.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { laneTurnDeliveriesMax } from '../../../src/cluster/bus/lanes/in-lane.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const sent = numbers(250);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createMsgpackCodec, shapesCapability } from '../../../src/io/codec/msgpack-codec.js';
-import { ByteReader } from '../../../src/base/bytes.js';
-import type { LaneCodec } from '../../../src/io/codec/api.js';
-import { TestCluster } from './three-nodes.js';
+import { createMsgpackCodec, shapesCapability } from '../../../src/io/codec/msgpack-codec.ts';
+import { ByteReader } from '../../../src/base/bytes.ts';
+import type { LaneCodec } from '../../../src/io/codec/api.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('bus/codecs of several builds', () => {
   it('carries events between nodes with and without compiled shapes, over reconnects', async () => {

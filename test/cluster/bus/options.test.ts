@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { NodeBusOptions } from '../../../src/cluster/bus/options.js';
-import { createNode } from '../../../src/node/create-node.js';
+import type { NodeBusOptions } from '../../../src/cluster/bus/options.ts';
+import { createNode } from '../../../src/node/create-node.ts';
 
 describe('options of the bus', () => {
   it('are accepted when they are valid', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { createLogger } from '../../../src/base/logger.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
+import { createLogger } from '../../../src/base/logger.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
 
 describe('a pattern with a wildcard of another system', () => {
   let bus: ReturnType<typeof createLocalBus>;

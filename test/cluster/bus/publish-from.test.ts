@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { config, merge, of, Subject } from 'rxjs';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { after } from '../../../src/base/clock.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { fromCredit } from '../../../src/cluster/rpc/sources.js';
-import type { CreditRequest } from '../../../src/cluster/rpc/credit-source.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { TestCluster } from './three-nodes.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
+import { after } from '../../../src/base/clock.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { fromCredit } from '../../../src/cluster/rpc/sources.ts';
+import type { CreditRequest } from '../../../src/cluster/rpc/credit-source.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('bus/publish-from an Observable', () => {
   const unhandled: unknown[] = [];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../../src/base/limits.js';
-import type { ConfirmLevel, PublishOptions } from '../../../src/cluster/bus/api.js';
-import { TestCluster } from './three-nodes.js';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../../src/base/limits.ts';
+import type { ConfirmLevel, PublishOptions } from '../../../src/cluster/bus/api.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('bus/publish-options', () => {
   const refused: Readonly<Record<string, readonly [options: object, code: string]>> = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import type { BusFault, GroupStrategy } from '../../../src/cluster/bus/api.js';
-import { TestCluster } from './three-nodes.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import type { BusFault, GroupStrategy } from '../../../src/cluster/bus/api.ts';
+import { TestCluster } from './three-nodes.ts';
 
 class Order {
   readonly lines = Promise.resolve([]);

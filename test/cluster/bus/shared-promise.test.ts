@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('events whose handlers return the same promise', () => {
   it('complete individually and in order, and release their capacity', async () => {

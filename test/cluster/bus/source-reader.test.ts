@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { Subject } from 'rxjs';
-import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { fromCredit } from '../../../src/cluster/rpc/sources.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { TestCluster } from './three-nodes.js';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
+import { fromCredit } from '../../../src/cluster/rpc/sources.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('a source passed to publishFrom', () => {
   it('does not starve timers when it always has a value and there are no subscribers', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { deprecatedGroupStrategies, type GroupStrategy } from '../../../src/cluster/bus/api.js';
-import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { deprecatedGroupStrategies, type GroupStrategy } from '../../../src/cluster/bus/api.ts';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** Programs in JavaScript, and values that come from outside, get past the types. */
 describe('bus/subscribe-options', () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { SharedEvent } from '../../../src/cluster/bus/event.js';
-import { Barrier } from '../../../src/cluster/bus/barrier.js';
-import { resolveSubscribeOptions } from '../../../src/cluster/bus/subscribe-options.js';
-import { Subscriber } from '../../../src/cluster/bus/subscriber.js';
-import { createSubscriptionFilter } from '../../../src/cluster/bus/subscription-filter.js';
-import type { EventHandler, SubscribeOptions } from '../../../src/cluster/bus/api.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { SharedEvent } from '../../../src/cluster/bus/event.ts';
+import { Barrier } from '../../../src/cluster/bus/barrier.ts';
+import { resolveSubscribeOptions } from '../../../src/cluster/bus/subscribe-options.ts';
+import { Subscriber } from '../../../src/cluster/bus/subscriber.ts';
+import { createSubscriptionFilter } from '../../../src/cluster/bus/subscription-filter.ts';
+import type { EventHandler, SubscribeOptions } from '../../../src/cluster/bus/api.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('bus/subscriber', () => {
   it('reports capacity, idleness and progress when a gate opens and its handler returns synchronously', () => {

@@ -4,9 +4,9 @@ import {
   tenantSliceMs,
   TenantTurns,
   turnDeliveriesMax,
-} from '../../../src/cluster/bus/tenant-turns.js';
-import { after, type Clock } from '../../../src/base/clock.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+} from '../../../src/cluster/bus/tenant-turns.ts';
+import { after, type Clock } from '../../../src/base/clock.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the time slices of tenants', () => {
   it('resume waiting senders in order while there is capacity, and block no other tenant', async () => {

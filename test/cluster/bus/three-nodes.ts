@@ -1,15 +1,15 @@
-import { createClusterBus, type ClusterBus } from '../../../src/cluster/bus/cluster/create-cluster-bus.js';
-import type { ClusterBusOptions } from '../../../src/cluster/bus/options.js';
-import type { EventBusOptions } from '../../../src/cluster/bus/event-bus.js';
-import type { BusHooks } from '../../../src/cluster/bus/hooks.js';
-import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { type Logger, silentLogger } from '../../../src/base/logger.js';
-import type { LaneCodec } from '../../../src/io/codec/api.js';
-import type { Metrics } from '../../../src/io/metrics/api.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../../src/testing/memory-links.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { createClusterBus, type ClusterBus } from '../../../src/cluster/bus/cluster/create-cluster-bus.ts';
+import type { ClusterBusOptions } from '../../../src/cluster/bus/options.ts';
+import type { EventBusOptions } from '../../../src/cluster/bus/event-bus.ts';
+import type { BusHooks } from '../../../src/cluster/bus/hooks.ts';
+import { SharedTables } from '../../../src/cluster/table/shared-tables.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { type Logger, silentLogger } from '../../../src/base/logger.ts';
+import type { LaneCodec } from '../../../src/io/codec/api.ts';
+import type { Metrics } from '../../../src/io/metrics/api.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../../src/testing/memory-links.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** How its nodes are made. */
 export interface TestClusterOptions extends EventBusOptions, ClusterBusOptions {

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
-import { ByteWriter, emptyBytes } from '../../../src/base/bytes.js';
-import { headersMax } from '../../../src/base/limits.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import type { Gap } from '../../../src/cluster/bus/api.js';
-import type { Stream } from '../../../src/cluster/link/api.js';
+import { ByteWriter, emptyBytes } from '../../../src/base/bytes.ts';
+import { headersMax } from '../../../src/base/limits.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import type { Gap } from '../../../src/cluster/bus/api.ts';
+import type { Stream } from '../../../src/cluster/link/api.ts';
 import {
   beginFrame,
   recordKind,
   writeNumberRecord,
   writePlainHead,
   writeRecord,
-} from '../../../src/cluster/bus/machine/bus-frame.js';
-import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { TestCluster } from './three-nodes.js';
+} from '../../../src/cluster/bus/machine/bus-frame.ts';
+import { SharedTables } from '../../../src/cluster/table/shared-tables.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { TestCluster } from './three-nodes.ts';
 
 describe('bus, with records that receivers cannot decode', () => {
   it('repeatedly delivers values whose keys collide in UTF-8', async () => {

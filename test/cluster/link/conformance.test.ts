@@ -1,9 +1,9 @@
-import { addressToText } from '../../../src/base/address.js';
-import { checkLinks } from '../../../src/testing/conformance/links.js';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { MemoryLinks } from '../../../src/testing/memory-links.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { introduce, LinkWorld } from './link-world.js';
+import { addressToText } from '../../../src/base/address.ts';
+import { checkLinks } from '../../../src/testing/conformance/links.ts';
+import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { MemoryLinks } from '../../../src/testing/memory-links.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { introduce, LinkWorld } from './link-world.ts';
 
 const mocha = { describe, it };
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { introduce, LinkWorld } from './link-world.js';
+import { introduce, LinkWorld } from './link-world.ts';
 
 describe('a direct link, as the registry uses it', () => {
   it('is read in reserved time on both sides, unlike a link between members', async () => {

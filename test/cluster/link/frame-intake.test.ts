@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ClientScheduler } from '../../../src/cluster/link/client-scheduler.js';
-import { FrameIntake } from '../../../src/cluster/link/frame-intake.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
-import { SpentClock } from '../../spent-clock.js';
+import { ClientScheduler } from '../../../src/cluster/link/client-scheduler.ts';
+import { FrameIntake } from '../../../src/cluster/link/frame-intake.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
+import { SpentClock } from '../../spent-clock.ts';
 
 function toFrames(lengths: readonly number[]): Uint8Array {
   return Uint8Array.from(lengths.flatMap((length, at) => [0, length >> 8, length, ...Array(length).fill(at)]));

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { addressToText } from '../../../src/base/address.js';
-import { must } from '../../../src/base/assert.js';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import type { IncomingStream, StreamSink } from '../../../src/cluster/link/api.js';
-import { Dial, type DialOutcome } from '../../../src/cluster/link/dial.js';
-import { type HelloDeps, introduce } from '../../../src/cluster/link/hello-dialer.js';
+import { addressToText } from '../../../src/base/address.ts';
+import { must } from '../../../src/base/assert.ts';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import type { IncomingStream, StreamSink } from '../../../src/cluster/link/api.ts';
+import { Dial, type DialOutcome } from '../../../src/cluster/link/dial.ts';
+import { type HelloDeps, introduce } from '../../../src/cluster/link/hello-dialer.ts';
 import {
   decodeHello,
   encodeHello,
@@ -17,13 +17,13 @@ import {
   prove,
   splitProof,
   withProof,
-} from '../../../src/cluster/link/hello-message.js';
-import { LinkHub } from '../../../src/cluster/link/link-hub.js';
-import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
-import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.js';
-import { helloByte } from '../../../src/cluster/link/stream-kinds.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { LinkWorld, TestSecrets } from './link-world.js';
+} from '../../../src/cluster/link/hello-message.ts';
+import { LinkHub } from '../../../src/cluster/link/link-hub.ts';
+import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.ts';
+import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.ts';
+import { helloByte } from '../../../src/cluster/link/stream-kinds.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { LinkWorld, TestSecrets } from './link-world.ts';
 
 const key = textToBytes('a key of thirty-two bytes, first');
 const otherKey = textToBytes('a key of thirty-two bytes, other');

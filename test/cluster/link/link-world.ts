@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { type Address, addressToText } from '../../../src/base/address.js';
-import type { Clock } from '../../../src/base/clock.js';
-import { type LogFields, type Logger, silentLogger } from '../../../src/base/logger.js';
-import { type Random, SeededRandom } from '../../../src/base/random.js';
-import type { Connection, Connections } from '../../../src/io/transport/connections.js';
-import type { Secrets } from '../../../src/base/secrets.js';
-import type { LinkEvent } from '../../../src/cluster/link/api.js';
-import type { EngineFactory } from '../../../src/cluster/link/link-engine.js';
-import { LinkManager } from '../../../src/cluster/link/link-manager.js';
-import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
-import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
-import { UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
-import { MemoryMembership, memoryMember } from '../../../src/testing/memory-membership.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { CountedMetrics } from '../../testing/counted-metrics.js';
-import { GuessLimit } from '../../../src/cluster/access/guess-limit.js';
+import { type Address, addressToText } from '../../../src/base/address.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { type LogFields, type Logger, silentLogger } from '../../../src/base/logger.ts';
+import { type Random, SeededRandom } from '../../../src/base/random.ts';
+import type { Connection, Connections } from '../../../src/io/transport/connections.ts';
+import type { Secrets } from '../../../src/base/secrets.ts';
+import type { LinkEvent } from '../../../src/cluster/link/api.ts';
+import type { EngineFactory } from '../../../src/cluster/link/link-engine.ts';
+import { LinkManager } from '../../../src/cluster/link/link-manager.ts';
+import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.ts';
+import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
+import { UnreadBytes } from '../../../src/io/transport/unread-bytes.ts';
+import { MemoryMembership, memoryMember } from '../../../src/testing/memory-membership.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { CountedMetrics } from '../../testing/counted-metrics.ts';
+import { GuessLimit } from '../../../src/cluster/access/guess-limit.ts';
 
 /** Real HMAC, seeded nonces. */
 export class TestSecrets implements Secrets {

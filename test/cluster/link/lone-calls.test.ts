@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { EnginePair, pattern, Recorder, text } from './machine/engine-pair.js';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { EnginePair, pattern, Recorder, text } from './machine/engine-pair.ts';
 
 describe('lone calls', () => {
   it('are flushed early only while single short frames alternate with reads', () => {

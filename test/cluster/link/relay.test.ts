@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.js';
-import type { Link } from '../../../src/cluster/link/api.js';
-import { relayCapability } from '../../../src/cluster/link/relay.js';
-import { StreamConnection, windowItems } from '../../../src/cluster/link/stream-connection.js';
-import { patternedBytes, RecordingSink, createRequest } from '../../../src/testing/conformance/link-pair.js';
-import { introduce, type LinkNode, LinkWorld } from './link-world.js';
+import { must } from '../../../src/base/assert.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.ts';
+import type { Link } from '../../../src/cluster/link/api.ts';
+import { relayCapability } from '../../../src/cluster/link/relay.ts';
+import { StreamConnection, windowItems } from '../../../src/cluster/link/stream-connection.ts';
+import { patternedBytes, RecordingSink, createRequest } from '../../../src/testing/conformance/link-pair.ts';
+import { introduce, type LinkNode, LinkWorld } from './link-world.ts';
 
 const relaying = { capabilities: [relayCapability] };
 

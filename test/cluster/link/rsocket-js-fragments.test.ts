@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { Link, Stream, StreamRequest } from '../../../src/cluster/link/api.js';
-import { type EngineOptions, resolveEngineOptions } from '../../../src/cluster/link/machine/rsocket-options.js';
-import { SlabPool } from '../../../src/cluster/link/machine/send-buffer.js';
-import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.js';
-import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.js';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { now, pattern, Recorder, setup, Side } from './machine/engine-pair.js';
+import type { Link, Stream, StreamRequest } from '../../../src/cluster/link/api.ts';
+import { type EngineOptions, resolveEngineOptions } from '../../../src/cluster/link/machine/rsocket-options.ts';
+import { SlabPool } from '../../../src/cluster/link/machine/send-buffer.ts';
+import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.ts';
+import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.ts';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { now, pattern, Recorder, setup, Side } from './machine/engine-pair.ts';
 
 /** Our engine, which sends fragments, dials one of rsocket-js that takes payloads of 200 kB. */
 async function connect(options: Partial<EngineOptions> = {}) {

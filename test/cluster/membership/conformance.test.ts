@@ -1,11 +1,11 @@
-import { after } from '../../../src/base/clock.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { StaticMembership } from '../../../src/cluster/membership/static-membership.js';
-import { SwimMembership } from '../../../src/cluster/membership/swim-membership.js';
-import { checkMembership } from '../../../src/testing/conformance/membership.js';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { SimNetwork } from '../../../src/testing/sim-network.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { after } from '../../../src/base/clock.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { StaticMembership } from '../../../src/cluster/membership/static-membership.ts';
+import { SwimMembership } from '../../../src/cluster/membership/swim-membership.ts';
+import { checkMembership } from '../../../src/testing/conformance/membership.ts';
+import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { SimNetwork } from '../../../src/testing/sim-network.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const mocha = { describe, it };
 const names = ['a', 'b', 'c'];

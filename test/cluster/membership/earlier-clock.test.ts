@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['hub', 'pi'];
 const echo = defineService('echo', { version: '1.0.0', methods: { echo: call<string, string>() } });

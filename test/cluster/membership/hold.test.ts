@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/base/clock.js';
-import { SwimMembership } from '../../../src/cluster/membership/swim-membership.js';
-import type { MemberGeneration } from '../../../src/cluster/membership/machine/catalogue.js';
-import type { SwimMessage } from '../../../src/cluster/membership/machine/messages.js';
-import { PacketWriter } from '../../../src/cluster/membership/machine/packet.js';
-import type { DatagramSocket } from '../../../src/io/transport/datagrams.js';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.js';
+import { after } from '../../../src/base/clock.ts';
+import { SwimMembership } from '../../../src/cluster/membership/swim-membership.ts';
+import type { MemberGeneration } from '../../../src/cluster/membership/machine/catalogue.ts';
+import type { SwimMessage } from '../../../src/cluster/membership/machine/messages.ts';
+import { PacketWriter } from '../../../src/cluster/membership/machine/packet.ts';
+import type { DatagramSocket } from '../../../src/io/transport/datagrams.ts';
+import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
 
 describe('a SWIM cluster stays stable', () => {
   it('when three hundred nodes join within a second @slow', async function storm() {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { hostOf } from '../../../src/host/host-of.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const nodes = names.map((name) => ({ name, address: `${name}:7700` }));

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['n1', 'n2', 'n3', 'n4'];
 

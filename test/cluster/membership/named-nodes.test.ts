@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { Connections } from '../../../src/io/transport/connections.js';
-import type { Datagrams } from '../../../src/io/transport/datagrams.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import type { Connections } from '../../../src/io/transport/connections.ts';
+import type { Datagrams } from '../../../src/io/transport/datagrams.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const machines = ['a', 'b', 'c', 'd'];
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('two nodes with the same name in a static list', function sameName() {
   this.timeout(120_000);

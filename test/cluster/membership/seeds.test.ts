@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { checkSeeds, SeedFinder, type SeedOptions } from '../../../src/cluster/membership/seeds.js';
-import type { HostResolver } from '../../../src/io/transport/host-resolver.js';
-import { NodeResolver } from '../../../src/io/nodejs/node-resolver.js';
+import { checkSeeds, SeedFinder, type SeedOptions } from '../../../src/cluster/membership/seeds.ts';
+import type { HostResolver } from '../../../src/io/transport/host-resolver.ts';
+import { NodeResolver } from '../../../src/io/nodejs/node-resolver.ts';
 
 const resolver: HostResolver = {
   resolveHost: (host) =>

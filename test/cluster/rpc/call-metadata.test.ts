@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
-import { wireVersion } from '../../../src/base/limits.js';
-import { readCallMetadata, type Route, writeCallMetadata } from '../../../src/cluster/rpc/call-metadata.js';
-import { readCompositeMetadata, writeCompositeMetadata } from '../../../src/cluster/rpc/composite-metadata.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts';
+import { wireVersion } from '../../../src/base/limits.ts';
+import { readCallMetadata, type Route, writeCallMetadata } from '../../../src/cluster/rpc/call-metadata.ts';
+import { readCompositeMetadata, writeCompositeMetadata } from '../../../src/cluster/rpc/composite-metadata.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 const route: Route = { service: 'thermostat', instanceId: 'default', method: 'read' };
 

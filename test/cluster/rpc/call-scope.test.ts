@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { context, type Context, propagation, ROOT_CONTEXT, type TextMapPropagator } from '@opentelemetry/api';
-import { CallScope } from '../../../src/cluster/rpc/call-scope.js';
-import type { CallContext } from '../../../src/cluster/rpc/service-types.js';
+import { CallScope } from '../../../src/cluster/rpc/call-scope.ts';
+import type { CallContext } from '../../../src/cluster/rpc/service-types.ts';
 
 describe('call scope', () => {
   const traceKey = Symbol('trace');

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ForwardedItems } from '../../../src/cluster/rpc/forwarded-items.js';
+import { ForwardedItems } from '../../../src/cluster/rpc/forwarded-items.ts';
 
 describe('forwarded items', () => {
   it('are the mapped items of the source', async () => {

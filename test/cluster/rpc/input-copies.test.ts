@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { InputCopies } from '../../../src/cluster/rpc/input-copies.js';
+import { InputCopies } from '../../../src/cluster/rpc/input-copies.ts';
 
 describe('copies of inputs', () => {
   it('keep their bytes while others are released and reused', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { ClusterNode } from '../../../src/index.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { ClusterNode } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const service = defineService('work', {
   version: '1.0.0',

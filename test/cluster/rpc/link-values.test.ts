@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { call, channel, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
-import { LinkCodec, LinkCodecs } from '../../../src/cluster/rpc/link-values.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
-import { PayloadView } from '../../../src/base/payload-view.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import type { LaneCodec } from '../../../src/io/codec/api.js';
-import { type Link, type StreamRequest, type StreamSink, streamErrorCodes } from '../../../src/cluster/link/api.js';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { call, channel, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.ts';
+import { LinkCodec, LinkCodecs } from '../../../src/cluster/rpc/link-values.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts';
+import { PayloadView } from '../../../src/base/payload-view.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import type { LaneCodec } from '../../../src/io/codec/api.ts';
+import { type Link, type StreamRequest, type StreamSink, streamErrorCodes } from '../../../src/cluster/link/api.ts';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 interface Reading {
   readonly id: string;

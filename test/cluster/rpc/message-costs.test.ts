@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createHook } from 'node:async_hooks';
 import { promiseHooks } from 'node:v8';
-import { call, type ClusterNode, defineService } from '../../../src/index.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { call, type ClusterNode, defineService } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const service = defineService('work', {
   version: '1.0.0',

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { from, mergeMap, NEVER, of, range } from 'rxjs';
 import * as z from 'zod';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
-import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.js';
-import type { RpcStream } from '../../../src/cluster/rpc/service-types.js';
-import { must } from '../../../src/base/assert.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { type LogFields, silentLogger } from '../../../src/base/logger.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.ts';
+import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.ts';
+import type { RpcStream } from '../../../src/cluster/rpc/service-types.ts';
+import { must } from '../../../src/base/assert.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const thermostat = defineService('thermostat', {
   version: '1.2.0',

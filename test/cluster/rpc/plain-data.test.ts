@@ -9,9 +9,9 @@ import {
   defineService,
   type PlainData,
   plainData,
-} from '../../../src/index.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { Order, plainOrder } from '../../database-rows.js';
+} from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { Order, plainOrder } from '../../database-rows.ts';
 
 type Json = string | number | null | Json[] | { [key: string]: Json };
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { createRawCodec, decodeData } from '../../../src/cluster/rpc/raw-codec.js';
-import { PayloadView } from '../../../src/base/payload-view.js';
-import { ClusterError } from '../../../src/base/errors.js';
+import { createRawCodec, decodeData } from '../../../src/cluster/rpc/raw-codec.ts';
+import { PayloadView } from '../../../src/base/payload-view.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
 
 describe('raw codec', () => {
   it('copies decoded bytes of any length, each to its own memory', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { retriedByCaller } from '../../../src/cluster/rpc/machine/retry-policy.js';
-import { isFailover, isOverload } from '../../../src/base/failures.js';
-import { call, ClusterError, defineService, stream } from '../../../src/index.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { retriedByCaller } from '../../../src/cluster/rpc/machine/retry-policy.ts';
+import { isFailover, isOverload } from '../../../src/base/failures.ts';
+import { call, ClusterError, defineService, stream } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('a call whose caller retries', () => {
   it('is retried automatically only for errors that the caller does not retry itself', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { mediumValues } from '../medium-values.js';
+import { call, defineService, stream } from '../../../src/cluster/rpc/contract.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { mediumValues } from '../medium-values.ts';
 
 const service = defineService('echo', {
   version: '1.0.0',

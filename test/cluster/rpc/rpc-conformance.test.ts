@@ -1,16 +1,16 @@
-import { checkRpc } from '../../../src/testing/conformance/rpc.js';
-import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.js';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { SimNetwork } from '../../../src/testing/sim-network.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
-import { lan } from '../../../src/cluster/membership/node-profiles.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import type { TestRunner } from '../../../src/testing/conformance/suite.js';
-import { startWholePair, type WholeNode } from './whole-pair.js';
+import { checkRpc } from '../../../src/testing/conformance/rpc.ts';
+import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.ts';
+import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { SimNetwork } from '../../../src/testing/sim-network.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { NodeCipher } from '../../../src/io/nodejs/node-cipher.ts';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.ts';
+import { lan } from '../../../src/cluster/membership/node-profiles.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import type { TestRunner } from '../../../src/testing/conformance/suite.ts';
+import { startWholePair, type WholeNode } from './whole-pair.ts';
 
 /** One case of the suite makes values that are larger than any link carries. */
 const runner: TestRunner = {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { from, lastValueFrom } from 'rxjs';
 import * as z from 'zod';
-import { silentLogger } from '../../../src/base/logger.js';
-import { errorToResponse } from '../../../src/console/error-response.js';
-import { errorToBody } from '../../../src/host/operations/live.js';
-import { errorToRefusal, refusalToError } from '../../../src/features/edge/refusal.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { errorToResponse } from '../../../src/console/error-response.ts';
+import { errorToBody } from '../../../src/host/operations/live.ts';
+import { errorToRefusal, refusalToError } from '../../../src/features/edge/refusal.ts';
 import {
   call,
   ClusterError,
@@ -15,10 +15,10 @@ import {
   mayHaveRun,
   notExecuted,
   stream,
-} from '../../../src/index.js';
-import { RepeatLimitLogger } from '../../../src/io/nodejs/repeat-limit-logger.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+} from '../../../src/index.ts';
+import { RepeatLimitLogger } from '../../../src/io/nodejs/repeat-limit-logger.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const soldOut = defineError('sold-out', { status: 400 });
 const placed = defineEvent('/placed', z.number());

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { CallScope } from '../../../src/cluster/rpc/call-scope.js';
-import type { CallContext } from '../../../src/cluster/rpc/service-types.js';
+import { CallScope } from '../../../src/cluster/rpc/call-scope.ts';
+import type { CallContext } from '../../../src/cluster/rpc/service-types.ts';
 
 describe('the call scopes of several nodes in one process', () => {
   const create = (): CallScope => new CallScope({ tracing: false, inheritance: true }, { reading: 0 });

@@ -9,13 +9,13 @@ import {
   trace,
 } from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
-import { traceCapability } from '../../../src/cluster/rpc/call-metadata.js';
-import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
-import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.js';
-import { traceCalls } from '../../../src/cluster/rpc/trace-calls.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { traceCapability } from '../../../src/cluster/rpc/call-metadata.ts';
+import { call, defineService, stream } from '../../../src/cluster/rpc/contract.ts';
+import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.ts';
+import { traceCalls } from '../../../src/cluster/rpc/trace-calls.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const chain = defineService('chain', {
   version: '1.0.0',

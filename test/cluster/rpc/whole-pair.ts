@@ -1,12 +1,12 @@
-import { must } from '../../../src/base/assert.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { type RunningParts, startParts, stopParts } from '../../../src/node/assemble.js';
-import type { NodeEnvironment } from '../../../src/host/environment.js';
-import { createOptionSources } from '../../../src/node/node-environment.js';
-import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.js';
-import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.js';
-import type { Waiter } from '../../../src/testing/conformance/suite.js';
-import { TappedConnections } from '../link/link-world.js';
+import { must } from '../../../src/base/assert.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { type RunningParts, startParts, stopParts } from '../../../src/node/assemble.ts';
+import type { NodeEnvironment } from '../../../src/host/environment.ts';
+import { createOptionSources } from '../../../src/node/node-environment.ts';
+import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.ts';
+import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.ts';
+import type { Waiter } from '../../../src/testing/conformance/suite.ts';
+import { TappedConnections } from '../link/link-world.ts';
 
 /** One of two nodes: its options and its environment. */
 export interface WholeNode {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { silentLogger } from '../../../src/base/logger.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { TableMachine } from '../../../src/cluster/table/machine/table-machine.js';
-import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
-import type { SharedTable } from '../../../src/cluster/table/api.js';
-import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.js';
-import { CountedMetrics } from '../../testing/counted-metrics.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { TableMachine } from '../../../src/cluster/table/machine/table-machine.ts';
+import { SharedTables } from '../../../src/cluster/table/shared-tables.ts';
+import type { SharedTable } from '../../../src/cluster/table/api.ts';
+import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.ts';
+import { CountedMetrics } from '../../testing/counted-metrics.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('shared tables', () => {
   let clock: Simulator;

@@ -1,10 +1,10 @@
-import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { checkTables, type TablesFixture } from './tables-conformance.js';
-import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { CountedMetrics } from '../../testing/counted-metrics.js';
+import { SharedTables } from '../../../src/cluster/table/shared-tables.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { checkTables, type TablesFixture } from './tables-conformance.ts';
+import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { CountedMetrics } from '../../testing/counted-metrics.ts';
 
 checkTables({ describe, it }, 'the table room', async (): Promise<TablesFixture> => {
   const simulator = new Simulator({ seed: 5 });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import type { NodeId } from '../../../src/base/ids.js';
-import type { SharedTable, Tables } from '../../../src/cluster/table/api.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from '../../../src/testing/conformance/suite.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/base/ids.ts';
+import type { SharedTable, Tables } from '../../../src/cluster/table/api.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from '../../../src/testing/conformance/suite.ts';
 
 /** Two nodes with a link between them, created for each test. */
 export interface TablesFixture extends Waiter {

@@ -2,7 +2,7 @@
  * What may differ between the ways of a call. Each entry is one row of the table in docs/guide/rpc.md, and a test keeps
  * the two in step. Add a row only if an ordinary user would be content with it. Anything else is a fault.
  */
-import { readField } from '../../../src/base/errors.js';
+import { readField } from '../../../src/base/errors.ts';
 import {
   type AllowedDifference,
   type Mask,
@@ -11,8 +11,8 @@ import {
   withoutFields,
   withoutItems,
   withoutRepeats,
-} from '../allowed-differences.js';
-import { isObject } from '../observations.js';
+} from '../allowed-differences.ts';
+import { isObject } from '../observations.ts';
 
 /** Replaces a result of `describeValue` with its JSON form. */
 function toJsonForm(value: unknown): unknown {

@@ -1,9 +1,9 @@
 /** Generates calls: the contract, what the caller sends, what the handler does, and the way that the call takes. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { z } from 'zod';
-import type { Random } from '../../../src/base/random.js';
-import { plainData } from '../../../src/index.js';
-import { drawUnsendable, drawValue, Money, pick } from './values.js';
+import type { Random } from '../../../src/base/random.ts';
+import { plainData } from '../../../src/index.ts';
+import { drawUnsendable, drawValue, Money, pick } from './values.ts';
 
 /** `forwarded` clients are connected to a node that does not serve the method. */
 export const callers = ['local', 'remote', 'HTTP', 'forwarded HTTP', 'RSocket', 'forwarded RSocket'] as const;

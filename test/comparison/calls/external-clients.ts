@@ -1,28 +1,28 @@
 /** Makes generated calls as a program outside the cluster does, with JSON over HTTP or RSocket. */
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { CancelSource } from '../../../src/base/cancel.js';
-import type { Clock } from '../../../src/base/clock.js';
-import { addMarks, readMarks } from '../../../src/base/error-marks.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { errorToStatus } from '../../../src/base/http-status.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { toJson } from '../../../src/base/plain-json.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { endsInTime } from '../../../src/base/time/waiting.js';
-import { bodyToError } from '../../../src/clients/http/console-requests.js';
-import type { Link, StreamSink } from '../../../src/cluster/link/api.js';
-import { GuestLinks } from '../../../src/cluster/link/guest-links.js';
-import { resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
-import { writeCompositeMetadata } from '../../../src/cluster/rpc/composite-metadata.js';
-import { toFailedAttempt } from '../../../src/cluster/rpc/remote-error.js';
-import type { ConsoleApp } from '../../../src/console/console-app.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { sentToText } from '../../console/sent-text.js';
-import { isObject } from '../observations.js';
-import type { GeneratedCall } from './draw-calls.js';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { addMarks, readMarks } from '../../../src/base/error-marks.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { errorToStatus } from '../../../src/base/http-status.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { toJson } from '../../../src/base/plain-json.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { endsInTime } from '../../../src/base/time/waiting.ts';
+import { bodyToError } from '../../../src/clients/http/console-requests.ts';
+import type { Link, StreamSink } from '../../../src/cluster/link/api.ts';
+import { GuestLinks } from '../../../src/cluster/link/guest-links.ts';
+import { resolveLinkOptions } from '../../../src/cluster/link/link-options.ts';
+import { writeCompositeMetadata } from '../../../src/cluster/rpc/composite-metadata.ts';
+import { toFailedAttempt } from '../../../src/cluster/rpc/remote-error.ts';
+import type { ConsoleApp } from '../../../src/console/console-app.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.ts';
+import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { sentToText } from '../../console/sent-text.ts';
+import { isObject } from '../observations.ts';
+import type { GeneratedCall } from './draw-calls.ts';
 
 /** Where there is a schema, an unset field is written as `null`, as Python and Jackson do. */
 function toRequestBody({ input: { value, schema } }: GeneratedCall): Uint8Array {

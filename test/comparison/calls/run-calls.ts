@@ -1,18 +1,18 @@
 import { inspect } from 'node:util';
-import { ClusterError, mayHaveRun, readField } from '../../../src/base/errors.js';
-import { errorToStatus } from '../../../src/base/http-status.js';
-import { createLogger } from '../../../src/base/logger.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { openConsole } from '../../../src/console/open-console.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import type { Plan } from '../compare.js';
-import { type Observations, toText } from '../observations.js';
-import type { GeneratedCall, Way } from './draw-calls.js';
-import { callOverHttp, callOverRsocket, connectRsocketClient } from './external-clients.js';
-import { callTyped, serve } from './services.js';
-import { describeValue } from './values.js';
+import { ClusterError, mayHaveRun, readField } from '../../../src/base/errors.ts';
+import { errorToStatus } from '../../../src/base/http-status.ts';
+import { createLogger } from '../../../src/base/logger.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { openConsole } from '../../../src/console/open-console.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import type { Plan } from '../compare.ts';
+import { type Observations, toText } from '../observations.ts';
+import type { GeneratedCall, Way } from './draw-calls.ts';
+import { callOverHttp, callOverRsocket, connectRsocketClient } from './external-clients.ts';
+import { callTyped, serve } from './services.ts';
+import { describeValue } from './values.ts';
 
 export interface CallsSide extends Plan {
   readonly seed: number;

@@ -1,12 +1,12 @@
 /** Serves generated calls, and makes them with a typed client. */
 import assert from 'node:assert/strict';
 import { defer, type Observable } from 'rxjs';
-import { withoutUndefined } from '../../../src/base/option-checks.js';
-import type { CallContext } from '../../../src/cluster/rpc/service-types.js';
-import { call, ClusterError, defineError, defineService, notExecuted, stream } from '../../../src/index.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import type { GeneratedCall, Way } from './draw-calls.js';
-import { describeValue } from './values.js';
+import { withoutUndefined } from '../../../src/base/option-checks.ts';
+import type { CallContext } from '../../../src/cluster/rpc/service-types.ts';
+import { call, ClusterError, defineError, defineService, notExecuted, stream } from '../../../src/index.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import type { GeneratedCall, Way } from './draw-calls.ts';
+import { describeValue } from './values.ts';
 
 /** The node that serves a call, the other node, and where the handlers record what they see. */
 export interface Stage {

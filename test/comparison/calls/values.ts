@@ -1,7 +1,7 @@
 /** The values of generated calls, and a JSON form of them in which no type is lost. */
 import assert from 'node:assert/strict';
-import { isPlainObject } from '../../../src/base/data.js';
-import type { Random } from '../../../src/base/random.js';
+import { isPlainObject } from '../../../src/base/data.ts';
+import type { Random } from '../../../src/base/random.ts';
 
 /** Like the `Decimal` of an ORM. */
 export class Money {

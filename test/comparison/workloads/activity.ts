@@ -1,6 +1,6 @@
-import type { Random } from '../../../src/base/random.js';
-import { outcomeOf } from '../outcome-of.js';
-import { dayMs, type WorkloadContext } from '../workload.js';
+import type { Random } from '../../../src/base/random.ts';
+import { outcomeOf } from '../outcome-of.ts';
+import { dayMs, type WorkloadContext } from '../workload.ts';
 
 /** One action of a user. `n` counts from 0. */
 type Step = (n: number, random: Random) => Promise<unknown>;

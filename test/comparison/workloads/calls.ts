@@ -1,6 +1,6 @@
-import { call, ClusterError, defineService, oneWay, stream } from '../../../src/index.js';
-import type { Workload } from '../workload.js';
-import { makeRequests } from './activity.js';
+import { call, ClusterError, defineService, oneWay, stream } from '../../../src/index.ts';
+import type { Workload } from '../workload.ts';
+import { makeRequests } from './activity.ts';
 
 interface Order {
   readonly id: string;

@@ -1,8 +1,8 @@
-import { readField } from '../../../src/base/errors.js';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import { MqttDevice } from '../mqtt-device.js';
-import type { Workload, WorkloadContext } from '../workload.js';
-import { makeRequests, spread } from './activity.js';
+import { readField } from '../../../src/base/errors.ts';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { MqttDevice } from '../mqtt-device.ts';
+import type { Workload, WorkloadContext } from '../workload.ts';
+import { makeRequests, spread } from './activity.ts';
 
 const password = 'the password of the tenant';
 const reports = '/device/meter/{device}/message/property/report';

@@ -1,7 +1,7 @@
-import { MqttDevice } from '../mqtt-device.js';
-import type { Workload } from '../workload.js';
-import { spread } from './activity.js';
-import { recordStream } from './devices.js';
+import { MqttDevice } from '../mqtt-device.ts';
+import type { Workload } from '../workload.ts';
+import { spread } from './activity.ts';
+import { recordStream } from './devices.ts';
 
 const history = '{ kind: history, name: pumps, products: [pump] }';
 

@@ -1,5 +1,5 @@
-import type { Workload } from '../workload.js';
-import { makeRequests } from './activity.js';
+import type { Workload } from '../workload.ts';
+import { makeRequests } from './activity.ts';
 
 /** Events for a subscriber, work for a group on all servers, and requests on the bus. */
 export const events: Workload = {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { ClientTask, WorkRequest } from '../../../src/clients/http/client-types.js';
-import { ClientWorker } from '../../../src/clients/http/client-worker.js';
-import { ClusterError, RetryLaterError, UnrecoverableError } from '../../../src/index.js';
-import type { WorkloadContext } from '../workload.js';
-import { startWorker } from './http-worker.js';
+import type { ClientTask, WorkRequest } from '../../../src/clients/http/client-types.ts';
+import { ClientWorker } from '../../../src/clients/http/client-worker.ts';
+import { ClusterError, RetryLaterError, UnrecoverableError } from '../../../src/index.ts';
+import type { WorkloadContext } from '../workload.ts';
+import { startWorker } from './http-worker.ts';
 
 /** Where the handler of a job or consumer runs. */
 export type HandlerPlace = 'node' | 'streaming worker' | 'polling worker';

@@ -1,6 +1,6 @@
-import type { ClientTask, WorkRequest } from '../../../src/clients/http/client-types.js';
-import { ClientWorker } from '../../../src/clients/http/client-worker.js';
-import type { WorkloadContext } from '../workload.js';
+import type { ClientTask, WorkRequest } from '../../../src/clients/http/client-types.ts';
+import { ClientWorker } from '../../../src/clients/http/client-worker.ts';
+import type { WorkloadContext } from '../workload.ts';
 
 /** Starts a worker of `scalebus/client` behind the load balancer. It runs until the simulation ends. */
 export function startWorker(

@@ -1,6 +1,6 @@
-import type { Workload } from '../workload.js';
-import { makeRequests } from './activity.js';
-import { startWorker } from './http-worker.js';
+import type { Workload } from '../workload.ts';
+import { makeRequests } from './activity.ts';
+import { startWorker } from './http-worker.ts';
 
 interface Input {
   readonly workMs: number;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import type { Random } from '../../../src/base/random.js';
-import type { JobOptions } from '../../../src/index.js';
-import { outcomeOf } from '../outcome-of.js';
-import type { RunStore } from '../site.js';
-import type { Workload, WorkloadContext } from '../workload.js';
-import { makeRequests } from './activity.js';
-import { errors, type HandlerPlace, results, startWorkers } from './handlers.js';
+import type { Random } from '../../../src/base/random.ts';
+import type { JobOptions } from '../../../src/index.ts';
+import { outcomeOf } from '../outcome-of.ts';
+import type { RunStore } from '../site.ts';
+import type { Workload, WorkloadContext } from '../workload.ts';
+import { makeRequests } from './activity.ts';
+import { errors, type HandlerPlace, results, startWorkers } from './handlers.ts';
 
 /** What a handler does. Its calls take the steps in turn, and return `result` when none is left. */
 interface Plan {

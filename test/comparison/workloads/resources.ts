@@ -1,6 +1,6 @@
-import type { Workload } from '../workload.js';
-import { makeRequests } from './activity.js';
-import { recordStream } from './devices.js';
+import type { Workload } from '../workload.ts';
+import { makeRequests } from './activity.ts';
+import { recordStream } from './devices.ts';
 
 const ledger = (events: number): string => `{ kind: stream, name: ledger, retention: { events: ${events} } }`;
 

@@ -1,6 +1,6 @@
-import { defineObject } from '../../../src/index.js';
-import type { Workload } from '../workload.js';
-import { makeRequests } from './activity.js';
+import { defineObject } from '../../../src/index.ts';
+import type { Workload } from '../workload.ts';
+import { makeRequests } from './activity.ts';
 
 const cart = defineObject('cart', {
   state: { total: 0, reminders: 0 },

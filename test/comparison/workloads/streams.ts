@@ -1,7 +1,7 @@
-import type { EventStream, StreamEvent } from '../../../src/index.js';
-import type { Workload } from '../workload.js';
-import { makeRequests } from './activity.js';
-import { startWorker } from './http-worker.js';
+import type { EventStream, StreamEvent } from '../../../src/index.ts';
+import type { Workload } from '../workload.ts';
+import { makeRequests } from './activity.ts';
+import { startWorker } from './http-worker.ts';
 
 interface Order {
   readonly n: number;

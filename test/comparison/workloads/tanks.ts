@@ -1,8 +1,8 @@
-import { readField } from '../../../src/base/errors.js';
-import { MqttDevice } from '../mqtt-device.js';
-import { dayMs, type Workload, type WorkloadContext } from '../workload.js';
-import { spread } from './activity.js';
-import { recordStream } from './devices.js';
+import { readField } from '../../../src/base/errors.ts';
+import { MqttDevice } from '../mqtt-device.ts';
+import { dayMs, type Workload, type WorkloadContext } from '../workload.ts';
+import { spread } from './activity.ts';
+import { recordStream } from './devices.ts';
 
 const ids = ['t1', 't2', 't3'];
 const reports = '/device/tank/*/message/property/report';

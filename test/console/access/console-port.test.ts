@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { EventEmitter } from 'node:events';
 import { Server } from 'node:http';
 import { Socket } from 'node:net';
-import { ConsolePort, requestMs } from '../../../src/console/access/console-port.js';
-import { must } from '../../../src/base/assert.js';
-import type { Clock } from '../../../src/base/clock.js';
-import { findIpRange, type IpRange } from '../../../src/base/ip-range.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { Simulator } from '../../../src/testing/index.js';
-import { SpentClock } from '../../spent-clock.js';
+import { ConsolePort, requestMs } from '../../../src/console/access/console-port.ts';
+import { must } from '../../../src/base/assert.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { findIpRange, type IpRange } from '../../../src/base/ip-range.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { Simulator } from '../../../src/testing/index.ts';
+import { SpentClock } from '../../spent-clock.ts';
 
 function open(proxies: readonly IpRange[] = [], clock: Clock = new SpentClock()) {
   const port = new ConsolePort({ clock, logger: silentLogger }, proxies);

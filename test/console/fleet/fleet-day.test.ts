@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { FleetDay, minuteMs, toColumns } from '../../../src/console/fleet/fleet-day.js';
-import { silentLogger } from '../../../src/base/logger.js';
+import { FleetDay, minuteMs, toColumns } from '../../../src/console/fleet/fleet-day.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
 
 describe('the fleet statistics of the last day', () => {
   it('hold the newest 1,440 minutes, and none in the future', () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { defineService } from '../../../src/cluster/rpc/contract.js';
-import { serveConsole } from '../../../src/console/console-service.js';
-import type { FleetFigures } from '../../../src/console/fleet/fleet-figures.js';
-import { every } from '../../../src/base/time/every.js';
-import type { NodeOptions } from '../../../src/index.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { defineService } from '../../../src/cluster/rpc/contract.ts';
+import { serveConsole } from '../../../src/console/console-service.ts';
+import type { FleetFigures } from '../../../src/console/fleet/fleet-figures.ts';
+import { every } from '../../../src/base/time/every.ts';
+import type { NodeOptions } from '../../../src/index.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const minuteMs = 60_000;
 

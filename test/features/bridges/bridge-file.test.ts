@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
-import { readBridge } from '../../../src/features/bridges/file/read-bridge.js';
-import { builtInConnectors } from '../../../src/features/bridges/built-in-connectors.js';
-import { createFileTools } from '../../../src/features/bridges/file-tools.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { BridgeLab } from './bridge-lab.js';
+import { readBridge } from '../../../src/features/bridges/file/read-bridge.ts';
+import { builtInConnectors } from '../../../src/features/bridges/built-in-connectors.ts';
+import { createFileTools } from '../../../src/features/bridges/file-tools.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 function read(text: string) {
   const { kind: _kind, name: _name, ...own } = parse(text) as Record<string, unknown>;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import type { BridgeInfo } from '../../../src/features/bridges/api.js';
-import { addsUp } from '../../../src/testing/scenarios/bridges/bridge-checker.js';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import type { BridgeInfo } from '../../../src/features/bridges/api.ts';
+import { addsUp } from '../../../src/testing/scenarios/bridges/bridge-checker.ts';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 type Fields = Record<string, unknown>;
 

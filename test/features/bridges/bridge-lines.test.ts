@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { testToLine } from '../../../src/features/bridges/commands/bridge-lines.js';
+import { testToLine } from '../../../src/features/bridges/commands/bridge-lines.ts';
 
 describe('the output line of a tested server', () => {
   it('stays one line without colours, whatever the server responded', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { BridgeLab } from './bridge-lab.js';
+import { BridgeLab } from './bridge-lab.ts';
 
 describe('the delivery of a bridge', function () {
   this.timeout(120_000);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { BridgeEnd, ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
-import { BridgeLab } from './bridge-lab.js';
+import type { BridgeEnd, ReceivedMessage } from '../../../src/features/bridges/api/bridge.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 const all = { from: '/plant/{device}', remote_topic: 'readings/{device}' };
 const copy = { from: '/plant/{device}', remote_topic: 'copy/{device}' };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { findArrivalViolations } from '../../../src/testing/scenarios/bridges/bridge-checker.js';
-import { targetFaults } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { BridgeLab } from './bridge-lab.js';
+import { findArrivalViolations } from '../../../src/testing/scenarios/bridges/bridge-checker.ts';
+import { targetFaults } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 describe('the failover of a bridge @slow', function () {
   this.timeout(120_000);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import { runRuleText } from '../rules/cluster-rules.js';
-import { BridgeLab } from './bridge-lab.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import { runRuleText } from '../rules/cluster-rules.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 describe('a bridge on a full disk', function () {
   this.timeout(120_000);

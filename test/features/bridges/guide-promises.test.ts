@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { parse } from 'yaml';
-import { textToBytes } from '../../../src/base/text.js';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { settleLoading } from '../../settle-loading.js';
-import { runRuleText } from '../rules/cluster-rules.js';
-import { BridgeLab } from './bridge-lab.js';
-import { EndRig } from './connectors/connector-rig.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { runRuleText } from '../rules/cluster-rules.ts';
+import { BridgeLab } from './bridge-lab.ts';
+import { EndRig } from './connectors/connector-rig.ts';
 
 describe('a bridge, as its guide says', () => {
   it('sends only the hot boilers of the example, and receives its commands', async () => {

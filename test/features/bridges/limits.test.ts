@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { Environment } from '@marcbachmann/cel-js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { showResource } from '../../../src/state/resources/api/hide-secrets.js';
-import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
-import type { BridgeContext, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
-import { BridgeLab } from './bridge-lab.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { showResource } from '../../../src/state/resources/api/hide-secrets.ts';
+import type { StoredResource } from '../../../src/state/resources/stored-resource.ts';
+import type { BridgeContext, BridgeMessage } from '../../../src/features/bridges/api/bridge.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 /** Gives the bridge an end with two servers, and returns the batches that they have taken. */
 async function useOwnEnd(lab: BridgeLab, fields: Record<string, unknown>, take?: (url: string) => Promise<void>) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { BridgeLab } from './bridge-lab.js';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 const names = ['a', 'b', 'c'];
 

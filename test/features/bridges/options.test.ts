@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
-import { must } from '../../../src/base/assert.js';
-import { builtInConnectors } from '../../../src/features/bridges/built-in-connectors.js';
-import { type BridgeFile, readBridge } from '../../../src/features/bridges/file/read-bridge.js';
-import { createFileTools } from '../../../src/features/bridges/file-tools.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { must } from '../../../src/base/assert.ts';
+import { builtInConnectors } from '../../../src/features/bridges/built-in-connectors.ts';
+import { type BridgeFile, readBridge } from '../../../src/features/bridges/file/read-bridge.ts';
+import { createFileTools } from '../../../src/features/bridges/file-tools.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 function read(text: string, isDocument = true): Promise<BridgeFile> {
   const whole = `forwards: [/a]\n${text}`;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { BridgeLab } from './bridge-lab.js';
+import { must } from '../../../src/base/assert.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 describe('the queue writer of a bridge @slow', function () {
   this.timeout(120_000);

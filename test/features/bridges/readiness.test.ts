@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { bridgeToLine } from '../../../src/features/bridges/commands/bridge-lines.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
-import { BridgeLab } from './bridge-lab.js';
+import { bridgeToLine } from '../../../src/features/bridges/commands/bridge-lines.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { reportToLines } from '../../../src/state/resources/commands/resource-lines.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 const bridge = 'kind: bridge\nname: cloud\nserver: tcp://t1\nforwards: [/out/**]\n';
 const rule = 'kind: rule\nname: pass\nneeds: [bridge/cloud]\nfrom: /in\nto: /out/a\n';

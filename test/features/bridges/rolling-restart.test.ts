@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { drain } from '../../../src/host/operations-service/drain.js';
-import { BridgeLab } from './bridge-lab.js';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { drain } from '../../../src/host/operations-service/drain.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 const names = ['a', 'b', 'c'];
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import type { StreamInfo } from '../../../src/state/streams/api.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import type { StreamInfo } from '../../../src/state/streams/api.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const voters = ['a', 'b', 'c'];
 let cluster: SimCluster;

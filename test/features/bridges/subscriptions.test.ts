@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { BusEvent } from '../../../src/cluster/bus/api.js';
-import { derivedHeader } from '../../../src/cluster/access/system-names.js';
-import { metaHeader } from '../../../src/cluster/rpc/context-meta.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { BridgeLab } from './bridge-lab.js';
+import type { BusEvent } from '../../../src/cluster/bus/api.ts';
+import { derivedHeader } from '../../../src/cluster/access/system-names.ts';
+import { metaHeader } from '../../../src/cluster/rpc/context-meta.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 /** A bridge whose server sends back all that it gets. */
 async function openEcho(fields: Record<string, unknown>) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { Pending } from '../../../src/base/pending.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { BridgeLab } from './bridge-lab.js';
+import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
+import { Pending } from '../../../src/base/pending.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 const common = { protoVer: 4, cleanStart: true, backup_server: [], sendTimeout: '20s', backoffMax: '1s' };
 const up = { ...common, forwards: [{ localTopic: 'site/#' }] };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import type { BridgeEnd, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { BridgeLab } from './bridge-lab.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import type { BridgeEnd, BridgeMessage } from '../../../src/features/bridges/api/bridge.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 type Judge = (message: BridgeMessage, host: string) => boolean;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { BridgeEnd, BridgeFailure, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { BridgeLab } from './bridge-lab.js';
+import type { BridgeEnd, BridgeFailure, BridgeMessage } from '../../../src/features/bridges/api/bridge.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { BridgeLab } from './bridge-lab.ts';
 
 describe('a bridge with many blocked messages among delivered ones', () => {
   it('keeps its lease, and after a crash resends only what it has not stored @slow', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { BridgeLab } from './bridge-lab.js';
+import { BridgeLab } from './bridge-lab.ts';
 
 const refusals = [
   ['"not authorized"', 5, 0x87, /not authorized/],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { connect, otherNode, startBrokers, total } from './cluster-fixture.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { connect, otherNode, startBrokers, total } from './cluster-fixture.ts';
 
 describe('a login that its client has abandoned', () => {
   it('does not close the next connection, even if it reaches the slot later', async () => {

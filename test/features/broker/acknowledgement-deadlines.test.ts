@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import type { MessageOutcome } from '../../../src/features/devices/api/device.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, nodes, startBrokers } from './cluster-fixture.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { MessageOutcome } from '../../../src/features/devices/api/device.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, nodes, startBrokers } from './cluster-fixture.ts';
 
 interface SlowGateway extends Pick<BrokerDevices, 'acknowledgeTimeoutMs'> {
   readonly afterMs: number;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { numbers } from './cluster-fixture.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { numbers } from './cluster-fixture.ts';
 
 describe('MQTT clients, when a node is added', () => {
   it('keep their connections, even if their sessions move', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IAuthPacket } from 'mqtt-packet';
-import type { BrokerAuthMethod } from '../../../src/features/broker/access.js';
-import { BrokerFixture } from './broker-fixture.js';
+import type { BrokerAuthMethod } from '../../../src/features/broker/access.ts';
+import { BrokerFixture } from './broker-fixture.ts';
 
 /** The client has to answer each question with the same text in capitals. */
 const echo: BrokerAuthMethod = ({ clientId }) => {

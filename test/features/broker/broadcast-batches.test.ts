@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { RateLimit } from '../../../src/base/time/rate-limit.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { BroadcastBatches } from '../../../src/features/broker/cluster/broadcast-batches.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { connect, numbers, total } from './cluster-fixture.js';
+import { RateLimit } from '../../../src/base/time/rate-limit.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { BroadcastBatches } from '../../../src/features/broker/cluster/broadcast-batches.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { connect, numbers, total } from './cluster-fixture.ts';
 
 /** Joins at a steady rate for a second. Returns the time and the wait of each step. */
 async function joinSteadily(brokerCount: number, gapMs: number): Promise<{ at: number; waitMs: number }[]> {

@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket, IPublishPacket, QoS } from 'mqtt-packet';
-import type { BrokerAuthenticate, BrokerAuthMethod } from '../../../src/features/broker/access.js';
-import { Broker } from '../../../src/features/broker/broker.js';
-import { type BrokerLimits, brokerLimits } from '../../../src/features/broker/options.js';
-import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
-import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { type LogFields, silentLogger } from '../../../src/base/logger.js';
-import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { NodeHealth } from '../../../src/host/node-health.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { SinglePlacement } from '../../../src/testing/single-placement.js';
-import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
-import { connectPacket, RawClient } from './gateway/mqtt-fixture.js';
-import { ClientGate, type ClientGateDeps } from '../../../src/features/broker/access/client-gate.js';
-import { createBrokerCounters } from '../../../src/features/broker/broker-counters.js';
-import { read } from '../../../src/config/read.js';
-import { withoutUndefined } from '../../../src/base/option-checks.js';
-import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
-import { Usage, type UsageDeps } from '../../../src/cluster/access/usage.js';
-import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
+import type { BrokerAuthenticate, BrokerAuthMethod } from '../../../src/features/broker/access.ts';
+import { Broker } from '../../../src/features/broker/broker.ts';
+import { type BrokerLimits, brokerLimits } from '../../../src/features/broker/options.ts';
+import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.ts';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
+import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
+import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { NodeHealth } from '../../../src/host/node-health.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { SinglePlacement } from '../../../src/testing/single-placement.ts';
+import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
+import { connectPacket, RawClient } from './gateway/mqtt-fixture.ts';
+import { ClientGate, type ClientGateDeps } from '../../../src/features/broker/access/client-gate.ts';
+import { createBrokerCounters } from '../../../src/features/broker/broker-counters.ts';
+import { read } from '../../../src/config/read.ts';
+import { withoutUndefined } from '../../../src/base/option-checks.ts';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.ts';
+import { Usage, type UsageDeps } from '../../../src/cluster/access/usage.ts';
+import { UserQuotas } from '../../../src/features/broker/user-quotas.ts';
 
 /** What a test can choose. */
 export interface BrokerFixtureOptions extends BrokerLimits {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { StreamSink } from '../../../src/cluster/link/api.js';
-import type { Clock } from '../../../src/base/clock.js';
-import type { PayloadView } from '../../../src/base/payload-view.js';
-import { type BrokerLinks, BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
-import { encode } from '../../../src/features/broker/machine/slot/layout.js';
-import { replyLayout } from '../../../src/features/broker/machine/slot/peer-wire.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { StreamSink } from '../../../src/cluster/link/api.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import type { PayloadView } from '../../../src/base/payload-view.ts';
+import { type BrokerLinks, BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
+import { encode } from '../../../src/features/broker/machine/slot/layout.ts';
+import { replyLayout } from '../../../src/features/broker/machine/slot/peer-wire.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const reply = { confirmed: [], answers: [] };
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { readField } from '../../../src/base/errors.js';
-import { join, put, startBrokers as startWithDevices } from '../devices/network/listeners/fleet-site.js';
-import { Site } from '../devices/network/listeners/site.js';
-import { BrokerFixture, leave, message } from './broker-fixture.js';
-import { connect, startBrokers } from './cluster-fixture.js';
+import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { join, put, startBrokers as startWithDevices } from '../devices/network/listeners/fleet-site.ts';
+import { Site } from '../devices/network/listeners/site.ts';
+import { BrokerFixture, leave, message } from './broker-fixture.ts';
+import { connect, startBrokers } from './cluster-fixture.ts';
 
 function watchReasons(bus: Pick<EventBus, 'subscribe'>): readonly unknown[] {
   const reasons: unknown[] = [];

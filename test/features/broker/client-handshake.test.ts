@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { BrokerFixture } from './broker-fixture.js';
+import { BrokerFixture } from './broker-fixture.ts';
 
 describe('a client without an id', () => {
   const answerOf = async (assignClientIds: boolean, clientId: string, protocolVersion: 4 | 5): Promise<unknown> => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../src/base/logger.js';
-import { clientToLines } from '../../../src/features/broker/commands/client-lines.js';
-import { brokerContract } from '../../../src/features/broker/operations.js';
-import type { BrokerLimits } from '../../../src/features/broker/options.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { collect } from '../devices/directory/fleet-fixture.js';
-import { connect, numbers, publish } from './cluster-fixture.js';
+import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
+import { clientToLines } from '../../../src/features/broker/commands/client-lines.ts';
+import { brokerContract } from '../../../src/features/broker/operations.ts';
+import type { BrokerLimits } from '../../../src/features/broker/options.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { collect } from '../devices/directory/fleet-fixture.ts';
+import { connect, numbers, publish } from './cluster-fixture.ts';
 
 async function start(limits: BrokerLimits): Promise<{ brokers: SimBrokers; lines: LogFields[] }> {
   const lines: LogFields[] = [];

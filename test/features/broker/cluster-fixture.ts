@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { BrokerCounters } from '../../../src/features/broker/broker-counters.js';
-import type { BrokerLimits } from '../../../src/features/broker/options.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import type { BrokerCounters } from '../../../src/features/broker/broker-counters.ts';
+import type { BrokerLimits } from '../../../src/features/broker/options.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
 
 export const nodes = ['a', 'b', 'c'] as const;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { every } from '../../../src/base/time/every.js';
-import { findWillViolations } from '../../../src/testing/scenarios/broker/sessions-checker.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, cutOff, heal, keyOf, nodes, numbers, otherNode, slowDown, startBrokers } from './cluster-fixture.js';
+import { every } from '../../../src/base/time/every.ts';
+import { findWillViolations } from '../../../src/testing/scenarios/broker/sessions-checker.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, cutOff, heal, keyOf, nodes, numbers, otherNode, slowDown, startBrokers } from './cluster-fixture.ts';
 
 /** The last payload of each topic. */
 function lastValues({ messages }: SimMqttClient): string[] {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { every } from '../../../src/base/time/every.js';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, cutOff, heal, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.js';
+import { every } from '../../../src/base/time/every.ts';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, cutOff, heal, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.ts';
 
 /** A device with a retained will that publishes "online" after each connect, and reconnects when it is disconnected. */
 class Plug {

@@ -1,13 +1,13 @@
 import { mock } from 'node:test';
-import type { BusSubscription } from '../../../src/cluster/bus/api.js';
+import type { BusSubscription } from '../../../src/cluster/bus/api.ts';
 import assert from 'node:assert/strict';
-import { ClientFilterSubscription } from '../../../src/features/broker/interest.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { BrokerFixture, message } from './broker-fixture.js';
-import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.js';
+import { ClientFilterSubscription } from '../../../src/features/broker/interest.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { BrokerFixture, message } from './broker-fixture.ts';
+import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.ts';
 
 describe('MQTT messages in a cluster', function routes() {
   this.timeout(120_000);

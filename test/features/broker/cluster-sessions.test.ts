@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findDeliveryViolations } from '../../../src/testing/scenarios/broker/sessions-checker.js';
-import { sessionsScenario } from '../../../src/testing/scenarios/broker/sessions-scenario.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { findDeliveryViolations } from '../../../src/testing/scenarios/broker/sessions-checker.ts';
+import { sessionsScenario } from '../../../src/testing/scenarios/broker/sessions-scenario.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
 import {
   beginStop,
   connect,
@@ -13,7 +13,7 @@ import {
   publish,
   startBrokers,
   total,
-} from './cluster-fixture.js';
+} from './cluster-fixture.ts';
 
 const me = { clientId: 'me', filters: ['t'] };
 const will = { topic: 'will', payload: 'gone', qos: 1, retain: false } as const;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
-import { settledSessionsCapability } from '../../../src/host/member-traits.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, keyOf, nodes, numbers, publish, slowDown, startBrokers, total } from './cluster-fixture.js';
+import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
+import { settledSessionsCapability } from '../../../src/host/member-traits.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, keyOf, nodes, numbers, publish, slowDown, startBrokers, total } from './cluster-fixture.ts';
 
 /** Of all nodes and clients. Each write to a connection is one piece on the simulated network. */
 function count({ cluster }: SimBrokers): readonly [writes: number, syncs: number] {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket } from 'mqtt-packet';
-import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
-import { BrokerFixture, type BrokerFixtureOptions, message, subscribed } from './broker-fixture.js';
-import type { RawClient } from './gateway/mqtt-fixture.js';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.ts';
+import { BrokerFixture, type BrokerFixtureOptions, message, subscribed } from './broker-fixture.ts';
+import type { RawClient } from './gateway/mqtt-fixture.ts';
 
 const limitBytes = 100_000;
 const ann = { username: 'ann' };

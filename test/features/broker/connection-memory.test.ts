@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { BrokerSessions } from '../../../src/features/broker/broker-sessions.js';
-import { RetainedSender } from '../../../src/features/broker/retained-sender.js';
-import { UnauthenticatedLimit } from '../../../src/io/transport/unauthenticated-limit.js';
-import { collectGarbage } from '../../collect-garbage.js';
-import { BrokerFixture, message, subscribed } from './broker-fixture.js';
+import { BrokerSessions } from '../../../src/features/broker/broker-sessions.ts';
+import { RetainedSender } from '../../../src/features/broker/retained-sender.ts';
+import { UnauthenticatedLimit } from '../../../src/io/transport/unauthenticated-limit.ts';
+import { collectGarbage } from '../../collect-garbage.ts';
+import { BrokerFixture, message, subscribed } from './broker-fixture.ts';
 
 /** Connects a client that subscribes. Says whether the receiver or the result of a method is still in memory while that client stays. */
 async function isKept<Owner extends object>(

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { wan } from '../../../src/cluster/membership/node-profiles.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
+import { wan } from '../../../src/cluster/membership/node-profiles.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.ts';
 
 interface Costs {
   readonly writes: number;

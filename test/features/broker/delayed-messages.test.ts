@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { findDelayedTopic } from '../../../src/features/broker/machine/delayed-topic.js';
-import { toEnvelope } from '../../../src/features/broker/machine/slot/slot-delayed.js';
-import { messageToBytes } from '../../../src/features/broker/machine/slot/stored-message.js';
-import { readField } from '../../../src/base/errors.js';
-import { TopicMount } from '../../../src/features/broker/topic-mount.js';
-import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
-import { apply, createSlot, messageOf, startMs } from './machine/slot-fixture.js';
-import { connect, nodes, numbers, otherNode, startBrokers, total } from './cluster-fixture.js';
+import { findDelayedTopic } from '../../../src/features/broker/machine/delayed-topic.ts';
+import { toEnvelope } from '../../../src/features/broker/machine/slot/slot-delayed.ts';
+import { messageToBytes } from '../../../src/features/broker/machine/slot/stored-message.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { TopicMount } from '../../../src/features/broker/topic-mount.ts';
+import { BrokerFixture, leave, message, subscribed } from './broker-fixture.ts';
+import { apply, createSlot, messageOf, startMs } from './machine/slot-fixture.ts';
+import { connect, nodes, numbers, otherNode, startBrokers, total } from './cluster-fixture.ts';
 
 const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { Pending } from '../../../src/base/pending.js';
-import type { BrokerAdmission } from '../../../src/features/broker/access.js';
-import { BrokerFixture, message, subscribed } from './broker-fixture.js';
-import { connectPacket } from './gateway/mqtt-fixture.js';
+import { Pending } from '../../../src/base/pending.ts';
+import type { BrokerAdmission } from '../../../src/features/broker/access.ts';
+import { BrokerFixture, message, subscribed } from './broker-fixture.ts';
+import { connectPacket } from './gateway/mqtt-fixture.ts';
 
 describe('a client that hangs up before its CONNACK', () => {
   it('loses no message and triggers no will when it reconnects', async () => {

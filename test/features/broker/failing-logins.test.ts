@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { type BrokerAuthenticate, badCredentials, nextLogin } from '../../../src/features/broker/access.js';
-import { ClientGate } from '../../../src/features/broker/access/client-gate.js';
-import { createBrokerCounters } from '../../../src/features/broker/broker-counters.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { readinessOf } from '../../../src/host/readiness.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { type BrokerAuthenticate, badCredentials, nextLogin } from '../../../src/features/broker/access.ts';
+import { ClientGate } from '../../../src/features/broker/access/client-gate.ts';
+import { createBrokerCounters } from '../../../src/features/broker/broker-counters.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { readinessOf } from '../../../src/host/readiness.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
 
 const fail = (): never => {
   throw new Error('the status 500');

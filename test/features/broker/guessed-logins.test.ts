@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import type { IConnectPacket } from 'mqtt-packet';
-import { readField } from '../../../src/base/errors.js';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';
-import { Site } from '../devices/network/listeners/site.js';
-import { connectPacket, RawClient } from './gateway/mqtt-fixture.js';
+import { readField } from '../../../src/base/errors.ts';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.ts';
+import { Site } from '../devices/network/listeners/site.ts';
+import { connectPacket, RawClient } from './gateway/mqtt-fixture.ts';
 
 type BrokerOptions = NonNullable<Parameters<typeof createMqttBroker>[1]>;
 

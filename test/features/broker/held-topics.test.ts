@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { Usage } from '../../../src/cluster/access/usage.js';
-import { must } from '../../../src/base/assert.js';
-import { HeldTopics, type HeldTopicsDeps } from '../../../src/features/broker/cluster/held-topics.js';
-import type { HeldRequest } from '../../../src/features/broker/machine/slot/commands.js';
-import { decode, encode } from '../../../src/features/broker/machine/slot/layout.js';
-import { requestLayout } from '../../../src/features/broker/machine/slot/peer-wire.js';
+import { Usage } from '../../../src/cluster/access/usage.ts';
+import { must } from '../../../src/base/assert.ts';
+import { HeldTopics, type HeldTopicsDeps } from '../../../src/features/broker/cluster/held-topics.ts';
+import type { HeldRequest } from '../../../src/features/broker/machine/slot/commands.ts';
+import { decode, encode } from '../../../src/features/broker/machine/slot/layout.ts';
+import { requestLayout } from '../../../src/features/broker/machine/slot/peer-wire.ts';
 
 describe('the topics that another broker holds back', () => {
   it('block the owner of large queues first, and other owners later and rarely', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { BrokerFixture, leave, message } from './broker-fixture.js';
-import { connect, otherNode, publish, startBrokers } from './cluster-fixture.js';
+import { readField } from '../../../src/base/errors.ts';
+import { BrokerFixture, leave, message } from './broker-fixture.ts';
+import { connect, otherNode, publish, startBrokers } from './cluster-fixture.ts';
 
 const filters = Array.from({ length: 1200 }, (_, at) => `a/${at}`);
 const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };

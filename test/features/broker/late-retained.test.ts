@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { connect, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.js';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { connect, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.ts';
 
 /** All nodes die when only node a has stored two retained messages of a client. The other two nodes start again. */
 async function restartWithoutOwner(): Promise<{ brokers: SimBrokers; client: SimMqttClient; topic: string }> {

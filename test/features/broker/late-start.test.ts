@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
 
 describe('a broker with replication that admits no client yet', () => {
   it('recommends a second broker only while there is none', async () => {

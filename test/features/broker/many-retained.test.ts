@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { connect } from './cluster-fixture.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { connect } from './cluster-fixture.ts';
 
 /** `SCALEBUS_RETAINED=1000000` runs the full size, which takes about a minute. */
 const count = Number(process.env['SCALEBUS_RETAINED'] ?? 10_000);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { isExpectedAtStop } from '../../../src/base/expected-at-stop.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { MessageRoutes, type MessageRoutesDeps } from '../../../src/features/broker/cluster/message-routes.js';
-import type { JobRecord } from '../../../src/features/broker/machine/slot/records.js';
-import { codes } from '../../../src/io/mqtt/machine/reason-codes.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { isExpectedAtStop } from '../../../src/base/expected-at-stop.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { MessageRoutes, type MessageRoutesDeps } from '../../../src/features/broker/cluster/message-routes.ts';
+import type { JobRecord } from '../../../src/features/broker/machine/slot/records.ts';
+import { codes } from '../../../src/io/mqtt/machine/reason-codes.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the routes of an MQTT message', () => {
   it('keep the job of a will until its stored subscribers have it, even after the bus has timed out', async () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import type { IPublishPacket } from 'mqtt-packet';
-import type { BusEvent } from '../../../src/cluster/bus/api.js';
-import { toWallMs } from '../../../src/base/clock.js';
-import { readHeapLimit } from '../../../src/io/nodejs/read-heap.js';
-import type { RawClient } from './gateway/mqtt-fixture.js';
-import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
-import { RecordingOwner } from './gateway/mqtt-fixture.js';
-import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
+import type { BusEvent } from '../../../src/cluster/bus/api.ts';
+import { toWallMs } from '../../../src/base/clock.ts';
+import { readHeapLimit } from '../../../src/io/nodejs/read-heap.ts';
+import type { RawClient } from './gateway/mqtt-fixture.ts';
+import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.ts';
+import { RecordingOwner } from './gateway/mqtt-fixture.ts';
+import { BrokerFixture, leave, message, subscribed } from './broker-fixture.ts';
 
 describe('messages of a broker', () => {
   it('are delivered at the lower QoS of publisher and subscriber', async () => {

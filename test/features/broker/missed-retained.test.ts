@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/base/clock.js';
-import { textToBytes } from '../../../src/base/text.js';
-import { messageToBytes } from '../../../src/features/broker/machine/slot/stored-message.js';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import type { SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, cutOff, heal, keyOf, nodes, numbers, slowDown, startBrokers } from './cluster-fixture.js';
+import { after } from '../../../src/base/clock.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import { messageToBytes } from '../../../src/features/broker/machine/slot/stored-message.ts';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import type { SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, cutOff, heal, keyOf, nodes, numbers, slowDown, startBrokers } from './cluster-fixture.ts';
 
 /** A subscriber whose client id belongs to its own node, so that it keeps its connection through a short outage. */
 function watch(brokers: SimBrokers, node: string, options: Partial<SimClientOptions> = {}): Promise<SimMqttClient> {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { BrokerLimits } from '../../../src/features/broker/options.js';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
-import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
+import type { BrokerLimits } from '../../../src/features/broker/options.ts';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.ts';
+import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.ts';
 
 /** Absent clients with sessions in all slots. Then the power fails, and only some nodes come back. */
 async function afterPowerCut(

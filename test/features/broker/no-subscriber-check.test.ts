@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../src/base/assert.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { NodeHost } from '../../../src/node/node-host.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { NodeHost } from '../../../src/node/node-host.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const raw = 'boiler/b1/report';

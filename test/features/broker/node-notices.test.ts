@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
-import { NodeNotices } from '../../../src/features/broker/cluster/node-notices.js';
-import type { NoticesRequest } from '../../../src/features/broker/machine/slot/commands.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
+import { NodeNotices } from '../../../src/features/broker/cluster/node-notices.ts';
+import type { NoticesRequest } from '../../../src/features/broker/machine/slot/commands.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the notices for a silent broker', () => {
   it('keep only the newest unsent route of each slot, which confirms the ones that it has replaced', async () => {

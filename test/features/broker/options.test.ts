@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { read } from '../../../src/config/read.js';
-import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.js';
-import { mqttBrokerFields } from '../../../src/features/broker/options.js';
+import { read } from '../../../src/config/read.ts';
+import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.ts';
+import { mqttBrokerFields } from '../../../src/features/broker/options.ts';
 
 describe('the options of a broker', () => {
   it('accept units, and plain numbers under their old names', () => {

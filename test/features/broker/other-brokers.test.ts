@@ -1,11 +1,11 @@
 /** What users of mosquitto and EMQX rely on. */
 import assert from 'node:assert/strict';
 import type { IConnectPacket } from 'mqtt-packet';
-import { read } from '../../../src/config/read.js';
-import { readField } from '../../../src/base/errors.js';
-import { mqttBrokerFields } from '../../../src/features/broker/options.js';
-import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
-import { connect, startBrokers } from './cluster-fixture.js';
+import { read } from '../../../src/config/read.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { mqttBrokerFields } from '../../../src/features/broker/options.ts';
+import { BrokerFixture, leave, message, subscribed } from './broker-fixture.ts';
+import { connect, startBrokers } from './cluster-fixture.ts';
 
 const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };
 const state = '$SYS/broker/connection/site/state';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { BrokerFixture, message, subscribed } from './broker-fixture.js';
+import { BrokerFixture, message, subscribed } from './broker-fixture.ts';
 
 describe('unusual clients of a broker', () => {
   it('a mosquitto bridge does not get its own messages back', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { OwnedSlots, type OwnedSlotsDeps } from '../../../src/features/broker/cluster/owned-slots.js';
-import type { PlacementRole } from '../../../src/state/placement/api.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { apply, createSlot, messageOf, sampleCommands, toRequest } from './machine/slot-fixture.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { OwnedSlots, type OwnedSlotsDeps } from '../../../src/features/broker/cluster/owned-slots.ts';
+import type { PlacementRole } from '../../../src/state/placement/api.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { apply, createSlot, messageOf, sampleCommands, toRequest } from './machine/slot-fixture.ts';
 
 function createLargeRecords(length = 2500): readonly (readonly [string, Uint8Array])[] {
   const [open, subscribe] = sampleCommands;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { BrokerFixture } from './broker-fixture.js';
-import { beginStop } from './cluster-fixture.js';
+import { BrokerFixture } from './broker-fixture.ts';
+import { beginStop } from './cluster-fixture.ts';
 
 describe('an MQTT client that connects while the broker is unavailable', function moments() {
   this.timeout(120_000);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { OwnedSlots, type OwnedSlotsDeps } from '../../../src/features/broker/cluster/owned-slots.js';
-import { RevokedSessions } from '../../../src/features/broker/cluster/revoked-sessions.js';
-import type { PlacementRole } from '../../../src/state/placement/api.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { apply, createSlot, sampleCommands } from './machine/slot-fixture.js';
+import { OwnedSlots, type OwnedSlotsDeps } from '../../../src/features/broker/cluster/owned-slots.ts';
+import { RevokedSessions } from '../../../src/features/broker/cluster/revoked-sessions.ts';
+import type { PlacementRole } from '../../../src/state/placement/api.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { apply, createSlot, sampleCommands } from './machine/slot-fixture.ts';
 
 const indexes = Array.from({ length: 64 }, (_, index) => index);
 /** The other slots are empty. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket, ISubscribePacket } from 'mqtt-packet';
-import { BrokerFixture, type BrokerFixtureOptions, leave, message, subscribed } from './broker-fixture.js';
-import type { RawClient } from './gateway/mqtt-fixture.js';
+import { BrokerFixture, type BrokerFixtureOptions, leave, message, subscribed } from './broker-fixture.ts';
+import type { RawClient } from './gateway/mqtt-fixture.ts';
 
 const stored = { clean: false, properties: { sessionExpiryInterval: 60 } };
 const ann = { username: 'ann' };

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import * as fc from 'fast-check';
-import { after } from '../../../src/base/clock.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
-import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.js';
-import { RetainedIndex } from '../../../src/features/broker/cluster/retained-index.js';
-import { findMissingSlots, slotsToBits } from '../../../src/features/broker/cluster/slot-bits.js';
-import { BrokerSlot } from '../../../src/features/broker/machine/slot/broker-slot.js';
-import { keyPrefixes } from '../../../src/features/broker/machine/slot/records.js';
-import { matchesFilter } from '../../../src/io/mqtt/machine/topic-filter.js';
-import { leaseMs } from '../../../src/state/placement/machine/lease.js';
-import { replicaLeaseMs } from '../../../src/state/placement/machine/replica-leases.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { connect, keyOf, nodes, numbers, slowDown, startBrokers } from './cluster-fixture.js';
-import { createSlot, messageOf, startMs } from './machine/slot-fixture.js';
+import { after } from '../../../src/base/clock.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
+import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.ts';
+import { RetainedIndex } from '../../../src/features/broker/cluster/retained-index.ts';
+import { findMissingSlots, slotsToBits } from '../../../src/features/broker/cluster/slot-bits.ts';
+import { BrokerSlot } from '../../../src/features/broker/machine/slot/broker-slot.ts';
+import { keyPrefixes } from '../../../src/features/broker/machine/slot/records.ts';
+import { matchesFilter } from '../../../src/io/mqtt/machine/topic-filter.ts';
+import { leaseMs } from '../../../src/state/placement/machine/lease.ts';
+import { replicaLeaseMs } from '../../../src/state/placement/machine/replica-leases.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { connect, keyOf, nodes, numbers, slowDown, startBrokers } from './cluster-fixture.ts';
+import { createSlot, messageOf, startMs } from './machine/slot-fixture.ts';
 
 /** An index in which the slot of each topic is its position in the list. */
 function createIndex(topics: readonly string[], clock = new Simulator({ seed: 1 })): RetainedIndex {

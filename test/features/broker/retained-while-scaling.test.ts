@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { pickRandom, type Random } from '../../../src/base/random.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { matchesFilter } from '../../../src/io/mqtt/machine/topic-filter.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { nodes, numbers } from './cluster-fixture.js';
+import { pickRandom, type Random } from '../../../src/base/random.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { matchesFilter } from '../../../src/io/mqtt/machine/topic-filter.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { nodes, numbers } from './cluster-fixture.ts';
 
 interface Publisher {
   readonly client: SimMqttClient;

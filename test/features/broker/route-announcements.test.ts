@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { NodeNotices } from '../../../src/features/broker/cluster/node-notices.js';
-import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.js';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { connect, keyOf, numbers, slowDown, startBrokers } from './cluster-fixture.js';
-import { apply, applyPart, createSlot, sampleCommands, toRequest } from './machine/slot-fixture.js';
+import { NodeNotices } from '../../../src/features/broker/cluster/node-notices.ts';
+import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.ts';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { connect, keyOf, numbers, slowDown, startBrokers } from './cluster-fixture.ts';
+import { apply, applyPart, createSlot, sampleCommands, toRequest } from './machine/slot-fixture.ts';
 
 /** Counts the routes in the responses and in the broadcasts of the next 200 ms. */
 async function countRoutes({ cluster }: SimBrokers): Promise<{ responses: number; broadcasts: number }> {

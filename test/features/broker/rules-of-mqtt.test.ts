@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { RawClient } from './gateway/mqtt-fixture.js';
-import { BrokerFixture, subscribed } from './broker-fixture.js';
-import { bytesOf as packet } from './statements/statement-fixture.js';
+import type { RawClient } from './gateway/mqtt-fixture.ts';
+import { BrokerFixture, subscribed } from './broker-fixture.ts';
+import { bytesOf as packet } from './statements/statement-fixture.ts';
 
 /** CONNECT with flags, properties (without their length) and the fields of the payload behind the client id. */
 function connect(level: 4 | 5, flags: number, properties: readonly number[], ...rest: readonly string[]): Uint8Array {

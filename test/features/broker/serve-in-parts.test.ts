@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { type PartServer, serveInParts } from '../../../src/features/broker/cluster/serve-in-parts.js';
-import { done } from '../../../src/features/broker/machine/slot/commands.js';
-import { sampleCommands, toRequest } from './machine/slot-fixture.js';
+import { type PartServer, serveInParts } from '../../../src/features/broker/cluster/serve-in-parts.ts';
+import { done } from '../../../src/features/broker/machine/slot/commands.ts';
+import { sampleCommands, toRequest } from './machine/slot-fixture.ts';
 
 interface Slot {
   readonly index: number;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket, IPublishPacket } from 'mqtt-packet';
-import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
+import { BrokerFixture, leave, message, subscribed } from './broker-fixture.ts';
 
 const kept: Partial<IConnectPacket> = { clean: false, properties: { sessionExpiryInterval: 100 } };
 

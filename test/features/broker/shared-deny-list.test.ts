@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { mock } from 'node:test';
-import { DenyList } from '../../../src/features/broker/access/deny-list.js';
-import { SharedDenyList } from '../../../src/features/broker/shared-deny-list.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { fillStore } from '../../fill-store.js';
+import { DenyList } from '../../../src/features/broker/access/deny-list.ts';
+import { SharedDenyList } from '../../../src/features/broker/shared-deny-list.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { fillStore } from '../../fill-store.ts';
 
 const client = { clientId: 'meter-7-b', user: 'anna', remote: '10.1.2.3:4711' };
 const anna = { by: 'user', value: 'anna' } as const;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { Pending } from '../../../src/base/pending.js';
-import type { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
-import { SlotOutbox } from '../../../src/features/broker/cluster/slot-outbox.js';
-import { done, type PeerReply } from '../../../src/features/broker/machine/slot/commands.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { Pending } from '../../../src/base/pending.ts';
+import type { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
+import { SlotOutbox } from '../../../src/features/broker/cluster/slot-outbox.ts';
+import { done, type PeerReply } from '../../../src/features/broker/machine/slot/commands.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the outbox of a broker', () => {
   it('times out each late command once, even after a slot has confirmed some of them', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { collect } from '../devices/directory/fleet-fixture.js';
-import { connect, numbers, startBrokers } from './cluster-fixture.js';
+import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { collect } from '../devices/directory/fleet-fixture.ts';
+import { connect, numbers, startBrokers } from './cluster-fixture.ts';
 
 describe('the lists of a broker', () => {
   const ids = numbers(30).toSorted();

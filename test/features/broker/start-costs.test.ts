@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { NodePlacement } from '../../../src/state/placement/node-placement.js';
-import { startBrokers } from './cluster-fixture.js';
+import { NodePlacement } from '../../../src/state/placement/node-placement.ts';
+import { startBrokers } from './cluster-fixture.ts';
 
 describe('brokers that start', () => {
   it('do not rank the nodes for the slots that they wait for', async () => {

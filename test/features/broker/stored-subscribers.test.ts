@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { StoredSubscribers } from '../../../src/features/broker/cluster/stored-subscribers.js';
-import type { StoredSubscriber } from '../../../src/features/broker/machine/slot/slot-host.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { StoredSubscribers } from '../../../src/features/broker/cluster/stored-subscribers.ts';
+import type { StoredSubscriber } from '../../../src/features/broker/machine/slot/slot-host.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 function createSubscriber(session: object = {}): StoredSubscriber {
   return { slot: 0, session, subscription: {}, isEnded: false } as StoredSubscriber;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { SubscriptionRequests } from '../../../src/features/broker/subscription-requests.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { TurnCounter } from '../../turn-counter.js';
-import { BrokerFixture } from './broker-fixture.js';
+import { SubscriptionRequests } from '../../../src/features/broker/subscription-requests.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { TurnCounter } from '../../turn-counter.ts';
+import { BrokerFixture } from './broker-fixture.ts';
 
 describe('long SUBSCRIBEs of several clients', () => {
   it('are processed one chunk per turn', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { IPublishPacket, ISubscribePacket } from 'mqtt-packet';
-import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
+import { BrokerFixture, leave, message, subscribed } from './broker-fixture.ts';
 
 describe('subscriptions of a broker', () => {
   it('get retained messages with the retain flag, according to their options', async () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { HostedRole } from '../../../src/state/placement/hosted-role.js';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, nodes, numbers, startBrokers, total } from './cluster-fixture.js';
+import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { HostedRole } from '../../../src/state/placement/hosted-role.ts';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, nodes, numbers, startBrokers, total } from './cluster-fixture.ts';
 
 /** The number of slots that get a command during the work, or whose lease is checked. Ticks would add their sweep, so they pause. */
 async function countSlots(work: () => Promise<unknown>): Promise<number> {

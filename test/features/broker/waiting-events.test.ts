@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { BusEvent } from '../../../src/cluster/bus/api.js';
-import { WaitingEvents } from '../../../src/features/broker/waiting-events.js';
-import { readHeapLimit } from '../../../src/io/nodejs/read-heap.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { BrokerFixture, message, subscribed } from './broker-fixture.js';
+import type { BusEvent } from '../../../src/cluster/bus/api.ts';
+import { WaitingEvents } from '../../../src/features/broker/waiting-events.ts';
+import { readHeapLimit } from '../../../src/io/nodejs/read-heap.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { BrokerFixture, message, subscribed } from './broker-fixture.ts';
 
 const long = Array.from({ length: 70_000 }, () => 1);
 const ofHall = { headers: { via: 'hall' } };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
-import { BrokerFixture, message } from './broker-fixture.js';
-import type { RawClient } from './gateway/mqtt-fixture.js';
+import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.ts';
+import { BrokerFixture, message } from './broker-fixture.ts';
+import type { RawClient } from './gateway/mqtt-fixture.ts';
 
 describe('a broker whose messages wait for slow sinks', () => {
   it('reads only a few more per client above its limit, and all of them when the sinks catch up', async () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.ts';
 
 const options = withReplication(nodes);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import { BrokerFixture, message } from './broker-fixture.js';
-import { connect, startBrokers } from './cluster-fixture.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { BrokerFixture, message } from './broker-fixture.ts';
+import { connect, startBrokers } from './cluster-fixture.ts';
 
 /** A broker whose program fails until `state.isDown` is false. */
 async function withProgram(): Promise<{ fixture: BrokerFixture; state: { isDown: boolean; handled: number } }> {

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import type { Packet } from 'mqtt-packet';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
-import { type Logger, silentLogger } from '../../../src/base/logger.js';
-import type { Random } from '../../../src/base/random.js';
-import { DeviceGateway } from '../../../src/features/devices/gateway/device-gateway.js';
-import { JsonProtocol } from '../../../src/features/devices/gateway/json-protocol.js';
-import { GatewayServer } from '../../../src/features/broker/gateway/gateway-server.js';
-import { SessionTable } from '../../../src/features/devices/session/session-table.js';
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { connectPacket, RawClient } from '../broker/gateway/mqtt-fixture.js';
-import { createPlainHost } from './plain-host.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
+import { type Logger, silentLogger } from '../../../src/base/logger.ts';
+import type { Random } from '../../../src/base/random.ts';
+import { DeviceGateway } from '../../../src/features/devices/gateway/device-gateway.ts';
+import { JsonProtocol } from '../../../src/features/devices/gateway/json-protocol.ts';
+import { GatewayServer } from '../../../src/features/broker/gateway/gateway-server.ts';
+import { SessionTable } from '../../../src/features/devices/session/session-table.ts';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { RuleRunner } from '../../../src/features/rules/rule-runner.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { connectPacket, RawClient } from '../broker/gateway/mqtt-fixture.ts';
+import { createPlainHost } from './plain-host.ts';
 
 describe("a device's message", () => {
   it('is not confused with 2,000 others that connect, report, get commands and disconnect @slow', async () => {

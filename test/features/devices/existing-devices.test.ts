@@ -1,13 +1,13 @@
 /** The files and messages of the tutorial on a simulated node, where a stop can last for hours. The package test types its commands. */
 import assert from 'node:assert/strict';
-import { toClusterName } from '../../../src/base/tenant-names.js';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';
-import { typeCommand } from '../../cli/sim-command.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { settleLoading } from '../../settle-loading.js';
-import { ReceiverSite } from '../rules/receivers/receiver-site.js';
+import { toClusterName } from '../../../src/base/tenant-names.ts';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.ts';
+import { typeCommand } from '../../cli/sim-command.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { ReceiverSite } from '../rules/receivers/receiver-site.ts';
 
 const block = (name: string): string => readNamedBlock('docs/tutorials/existing-devices.md', name);
 

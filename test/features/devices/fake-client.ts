@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../src/base/errors.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { must } from '../../../src/base/assert.js';
-import type { Address } from '../../../src/base/address.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { must } from '../../../src/base/assert.ts';
+import type { Address } from '../../../src/base/address.ts';
 import type {
   CloseReason,
   DeviceClient,
@@ -11,7 +11,7 @@ import type {
   NetworkComponent,
   SubscribeOutcome,
   TransportMessage,
-} from '../../../src/features/devices/api/device.js';
+} from '../../../src/features/devices/api/device.ts';
 
 /** A network component without a network: tests make the clients and speak for them. */
 export class FakeComponent implements NetworkComponent {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
-import type { DeviceTablePage, FleetListeners } from '../../../src/features/devices/fleet-operations.js';
+import type { DeviceTablePage, FleetListeners } from '../../../src/features/devices/fleet-operations.ts';
 import {
   type ClusterNode,
   createConsole,
   createMqttBroker,
   createMqttGateway,
   createNode,
-} from '../../../src/index.js';
+} from '../../../src/index.ts';
 
 describe('the API behind the device pages', () => {
   let node: ClusterNode;

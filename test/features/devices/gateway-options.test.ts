@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.js';
-import { startRules } from '../../../src/features/rules/node-rules.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.ts';
+import { startRules } from '../../../src/features/rules/node-rules.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('options of gateways and rules', () => {
   let node: ClusterNode;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createGateway, type NodeGatewayOptions } from '../../../src/features/devices/api/gateway.js';
-import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { FakeComponent } from './fake-client.js';
+import { createGateway, type NodeGatewayOptions } from '../../../src/features/devices/api/gateway.ts';
+import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { FakeComponent } from './fake-client.ts';
 
 describe('a gateway on a node', () => {
   it('connects devices through any component, and counts them in the metrics of the node', async () => {

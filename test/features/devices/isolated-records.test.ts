@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 describe('isolated nodes without a listener', () => {
   it('serve their stored devices @slow', async () => {

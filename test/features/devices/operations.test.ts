@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { createProgram } from '../../../src/cli/commands.js';
-import { productsOf } from '../../../src/features/devices/api/node-products.js';
-import { CheckedProduct } from '../../../src/features/devices/models/checked-product.js';
-import { createNode } from '../../../src/node/create-node.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { productsOf } from '../../../src/features/devices/api/node-products.ts';
+import { CheckedProduct } from '../../../src/features/devices/models/checked-product.ts';
+import { createNode } from '../../../src/node/create-node.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
 
 describe('scalebus product ls', () => {
   it('lists the products of a node by name', async () => {

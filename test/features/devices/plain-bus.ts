@@ -1,7 +1,7 @@
-import { CancelSource, type CancelToken } from '../../../src/base/cancel.js';
-import { after, type Clock } from '../../../src/base/clock.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { PushQueue } from '../../../src/base/collections/push-queue.js';
+import { CancelSource, type CancelToken } from '../../../src/base/cancel.ts';
+import { after, type Clock } from '../../../src/base/clock.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { PushQueue } from '../../../src/base/collections/push-queue.ts';
 import {
   matchesSegments,
   normalizeTopic,
@@ -9,7 +9,7 @@ import {
   readCaptures,
   type TopicPattern,
   topicToSegments,
-} from '../../../src/base/topic.js';
+} from '../../../src/base/topic.ts';
 import type {
   BusApi,
   BusEvent,
@@ -19,7 +19,7 @@ import type {
   PublishOptions,
   Receipt,
   RespondHandler,
-} from '../../../src/cluster/bus/api.js';
+} from '../../../src/cluster/bus/api.ts';
 
 /** The least that a bus must do, for nodes in one process: everything arrives in the call, groups go to the oldest node. */
 export class PlainCluster {

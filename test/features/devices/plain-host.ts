@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { HistoryNotes } from '../../../src/features/devices/api/history-notes.js';
-import { NodeHealth } from '../../../src/host/node-health.js';
-import { DataKeys } from '../../../src/host/data-keys.js';
-import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
-import type { Clock } from '../../../src/base/clock.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { GatewayHost } from '../../../src/features/devices/directory/gateway-host.js';
-import { createDirectoryBudget } from '../../../src/features/devices/directory/directory-budget.js';
-import type { BusApi } from '../../../src/cluster/bus/api.js';
+import { HistoryNotes } from '../../../src/features/devices/api/history-notes.ts';
+import { NodeHealth } from '../../../src/host/node-health.ts';
+import { DataKeys } from '../../../src/host/data-keys.ts';
+import { NodeCipher } from '../../../src/io/nodejs/node-cipher.ts';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { GatewayHost } from '../../../src/features/devices/directory/gateway-host.ts';
+import { createDirectoryBudget } from '../../../src/features/devices/directory/directory-budget.ts';
+import type { BusApi } from '../../../src/cluster/bus/api.ts';
 
 /** The real host of a node's gateways, in a cluster whose directory never answers. */
 export function createPlainHost(bus: BusApi, clock: Clock, name: string): GatewayHost {

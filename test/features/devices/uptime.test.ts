@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { uptimeOf } from '../../../src/features/devices/api/uptime.js';
-import { Plant } from '../../state/resources/plant.js';
+import { uptimeOf } from '../../../src/features/devices/api/uptime.ts';
+import { Plant } from '../../state/resources/plant.ts';
 
 describe('the uptime for devices', () => {
   it('excludes the time in which the only gateway is overloaded, except for a connected device', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
-import { CallLink } from '../../../src/features/edge/call-link.js';
-import type { CallMessage } from '../../../src/features/edge/call-message.js';
-import { EdgePair } from './edge-pair.js';
+import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.ts';
+import { CallLink } from '../../../src/features/edge/call-link.ts';
+import type { CallMessage } from '../../../src/features/edge/call-message.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const machine = defineService('machine', {
   version: '1.0.0',

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
-import { ClientScheduler } from '../../../src/cluster/link/client-scheduler.js';
-import { FrameIntake } from '../../../src/cluster/link/frame-intake.js';
-import { CreditedQueue } from '../../../src/cluster/rpc/credited-queue.js';
-import { receiveMessages } from '../../../src/features/edge/carry-messages.js';
-import { SpentClock } from '../../spent-clock.js';
-import { EdgePair } from './edge-pair.js';
+import { ClientScheduler } from '../../../src/cluster/link/client-scheduler.ts';
+import { FrameIntake } from '../../../src/cluster/link/frame-intake.ts';
+import { CreditedQueue } from '../../../src/cluster/rpc/credited-queue.ts';
+import { receiveMessages } from '../../../src/features/edge/carry-messages.ts';
+import { SpentClock } from '../../spent-clock.ts';
+import { EdgePair } from './edge-pair.ts';
 
 function openQueue(window: number) {
   const sender = { credit: 0, isCancelled: false };

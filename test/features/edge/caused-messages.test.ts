@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { derivedHeader } from '../../../src/cluster/access/system-names.js';
-import { LiveLink } from '../../../src/features/edge/live-link.js';
-import { ruleContract } from '../../../src/features/rules/operations.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { EdgeSite, leakRule } from './edge-site.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { derivedHeader } from '../../../src/cluster/access/system-names.ts';
+import { LiveLink } from '../../../src/features/edge/live-link.ts';
+import { ruleContract } from '../../../src/features/rules/operations.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { EdgeSite, leakRule } from './edge-site.ts';
 
 const sides = ['hub', 'edge'] as const;
 const everything = ['/device/**', '/ping', '/pong'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { bothSidesHeader, isRunOnBothSides, markAsDerived } from '../../../src/cluster/access/system-names.js';
-import { CommonRules } from '../../../src/features/edge/common-rules.js';
+import { bothSidesHeader, isRunOnBothSides, markAsDerived } from '../../../src/cluster/access/system-names.ts';
+import { CommonRules } from '../../../src/features/edge/common-rules.ts';
 
 /** Returns the groups of a topic that the last of these rules gets. A rule's fingerprint is its name after a `#`. */
 function toGroups(names: readonly string[]) {

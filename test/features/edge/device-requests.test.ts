@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import type { Account } from '../../../src/cluster/access/options.js';
-import { readField } from '../../../src/base/errors.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import type { TransportMessage } from '../../../src/features/devices/api/device.js';
-import { SimDevice, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { deviceRequestHandlers } from '../../../src/features/edge/device-requests/device-request-handlers.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { settleLoading } from '../../settle-loading.js';
-import { fetchInSim } from '../files/file-fixture.js';
-import { EdgePair, type PairOptions } from './edge-pair.js';
+import type { Account } from '../../../src/cluster/access/options.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import type { TransportMessage } from '../../../src/features/devices/api/device.ts';
+import { SimDevice, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { deviceRequestHandlers } from '../../../src/features/edge/device-requests/device-request-handlers.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { fetchInSim } from '../files/file-fixture.ts';
+import { EdgePair, type PairOptions } from './edge-pair.ts';
 
 const rights = { prefix: '/hall', publish: ['/device/**'], answer: ['/device/*/*/command/*'] };
 let pair: EdgePair;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { EdgeAgent, type EdgeAgentParts } from '../../../src/features/edge/edge-agent.js';
-import { NodeHealth } from '../../../src/host/node-health.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { EdgeAgent, type EdgeAgentParts } from '../../../src/features/edge/edge-agent.ts';
+import { NodeHealth } from '../../../src/host/node-health.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const nothing = (): undefined => undefined;
 

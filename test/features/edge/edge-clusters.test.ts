@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { EdgePair } from './edge-pair.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const key = 'the key of every edge';
 const rights = { publish: ['/device/**'], subscribe: ['/news'], answer: ['/device/*/command'] };

@@ -1,14 +1,14 @@
-import type { Account } from '../../../src/cluster/access/options.js';
-import type { EdgeOptions } from '../../../src/features/edge/options.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import type { Account } from '../../../src/cluster/access/options.ts';
+import type { EdgeOptions } from '../../../src/features/edge/options.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import type {
   EventStream,
   StreamDefinition,
   StreamEvent,
   StreamGap,
   StreamInfo,
-} from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+} from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const key = 'the key of the first edge';
 

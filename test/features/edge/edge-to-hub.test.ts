@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { StreamEvent, Streams } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import type { StreamEvent, Streams } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const key = 'the key of the first edge';
 const hubOptions = { data: 'data', accounts: { edge1: key } };

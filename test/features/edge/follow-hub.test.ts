@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { EdgePair } from './edge-pair.js';
+import { EdgePair } from './edge-pair.ts';
 
 const fromHub = { sources: [{ edge: 'hub', stream: 'config' }] };
 

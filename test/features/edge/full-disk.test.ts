@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import { EdgePair } from './edge-pair.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import { EdgePair } from './edge-pair.ts';
 
 /** An edge whose position has changed since it was stored, when its disk becomes full. */
 async function fillDisk(seed: number): Promise<EdgePair> {

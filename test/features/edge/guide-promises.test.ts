@@ -1,18 +1,18 @@
 /** The examples and statements of the guide to edges that belong to no other test. */
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { bytesToText } from '../../../src/base/text.js';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SendWindow } from '../../../src/features/edge/send-window.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { runBlock } from '../../docs/run-block.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { settleLoading } from '../../settle-loading.js';
-import { runRuleText } from '../rules/cluster-rules.js';
-import { EdgePair } from './edge-pair.js';
+import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
+import { bytesToText } from '../../../src/base/text.ts';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SendWindow } from '../../../src/features/edge/send-window.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { runBlock } from '../../docs/run-block.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { runRuleText } from '../rules/cluster-rules.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const page = 'docs/guide/edge.md';
 const key = 'the key of every edge';

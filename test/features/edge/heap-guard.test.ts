@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
-import { Usage } from '../../../src/cluster/access/usage.js';
-import { PushQueue } from '../../../src/base/collections/push-queue.js';
-import { readField } from '../../../src/base/errors.js';
-import type { EdgeMethods, ChannelMessage } from '../../../src/features/edge/edge-contract.js';
-import { EdgeCapacity } from '../../../src/features/edge/limits/edge-capacity.js';
-import { HubPort } from '../../../src/features/edge/hub-port.js';
-import { usageOf } from '../../../src/host/node-usage.js';
-import type { ServiceClient } from '../../../src/cluster/rpc/service-types.js';
-import type { NodeOptions } from '../../../src/index.js';
-import { EdgePair } from './edge-pair.js';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.ts';
+import { Usage } from '../../../src/cluster/access/usage.ts';
+import { PushQueue } from '../../../src/base/collections/push-queue.ts';
+import { readField } from '../../../src/base/errors.ts';
+import type { EdgeMethods, ChannelMessage } from '../../../src/features/edge/edge-contract.ts';
+import { EdgeCapacity } from '../../../src/features/edge/limits/edge-capacity.ts';
+import { HubPort } from '../../../src/features/edge/hub-port.ts';
+import { usageOf } from '../../../src/host/node-usage.ts';
+import type { ServiceClient } from '../../../src/cluster/rpc/service-types.ts';
+import type { NodeOptions } from '../../../src/index.ts';
+import { EdgePair } from './edge-pair.ts';
 
 /** A hub that counts as if its heap had this size, and the client by which its edge calls it. */
 async function start(limitBytes: number, hubNode: NodeOptions = {}) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../src/base/errors.js';
-import { EdgePair } from './edge-pair.js';
+import { call, defineService, stream } from '../../../src/cluster/rpc/contract.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const feed = defineService('feed', {
   version: '1.0.0',

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import type { BusEvent } from '../../../src/cluster/bus/api.js';
-import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../src/base/errors.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { SharedDecoder } from '../../../src/io/codec/msgpack-lane.js';
-import { MsgpackScanner } from '../../../src/io/codec/msgpack-scan.js';
-import { ShapeCache } from '../../../src/io/codec/shape-cache.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { EdgePair } from './edge-pair.js';
+import type { BusEvent } from '../../../src/cluster/bus/api.ts';
+import { call, defineService, stream } from '../../../src/cluster/rpc/contract.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { SharedDecoder } from '../../../src/io/codec/msgpack-lane.ts';
+import { MsgpackScanner } from '../../../src/io/codec/msgpack-scan.ts';
+import { ShapeCache } from '../../../src/io/codec/shape-cache.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const methods = { echo: call<unknown, unknown>(), repeat: stream<unknown>() };
 const far = defineService('far', { version: '1.0.0', methods });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import type { EventStream } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { absences, echoOf, timeUntil } from '../../node/outages.js';
+import { readField } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import type { EventStream } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { absences, echoOf, timeUntil } from '../../node/outages.ts';
 
 const key = 'the key of the edge';
 const hubs = ['a', 'b', 'c'];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { collectGarbage } from '../../collect-garbage.js';
-import { EdgePair } from './edge-pair.js';
+import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
+import { collectGarbage } from '../../collect-garbage.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const far = defineService('far', { version: '1.0.0', methods: { echo: call<object, object>() } });
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../src/base/errors.js';
-import { shareOfHeap } from '../../../src/base/heap-table.js';
-import type { Codec } from '../../../src/io/codec/api.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { SharedEncoder } from '../../../src/io/codec/msgpack-lane.js';
-import { EdgePair } from './edge-pair.js';
+import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { shareOfHeap } from '../../../src/base/heap-table.ts';
+import type { Codec } from '../../../src/io/codec/api.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { SharedEncoder } from '../../../src/io/codec/msgpack-lane.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const methods = { far: call<unknown, unknown>() };
 const echo = defineService('echo', { version: '1.0.0', methods });

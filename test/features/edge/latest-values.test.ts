@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { EdgePair } from './edge-pair.js';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { EdgePair } from './edge-pair.ts';
 
 describe('the latest values behind an edge', () => {
   for (const outage of ['cut', 'stop', 'kill'] as const) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { echoOf, Outage, timeUntil } from '../../node/outages.js';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { echoOf, Outage, timeUntil } from '../../node/outages.ts';
 
 const key = 'the key of the edge';
 const hubs = ['a', 'b', 'c'];

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const key = 'the key of the first edge';
 const account = {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { settleLoading } from '../../settle-loading.js';
-import { EdgePair } from './edge-pair.js';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { EdgePair } from './edge-pair.ts';
 
 describe('an MQTT message that crosses the link of an edge @slow', () => {
   for (const [from, to] of [

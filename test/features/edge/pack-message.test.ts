@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { preEncodeMessage } from '../../../src/features/edge/pack-message.js';
-import { takePackedPart } from '../../../src/io/codec/packed-parts.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { inlineByte, plainByte } from '../../../src/io/codec/msgpack-forms.js';
-import { findDecodedSize } from '../../../src/io/codec/sliced-reader.js';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { preEncodeMessage } from '../../../src/features/edge/pack-message.ts';
+import { takePackedPart } from '../../../src/io/codec/packed-parts.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { inlineByte, plainByte } from '../../../src/io/codec/msgpack-forms.ts';
+import { findDecodedSize } from '../../../src/io/codec/sliced-reader.ts';
 
 describe('a large message of an edge', () => {
   const value = { readings: Array.from({ length: 1000 }, (_, at) => ({ at: 200 + at })) };

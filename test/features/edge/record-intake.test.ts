@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { EdgePair } from './edge-pair.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const sources = [{ edge: '*', stream: 'kept' }];
 

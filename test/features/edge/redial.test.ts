@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { EdgePair } from './edge-pair.js';
+import { EdgePair } from './edge-pair.ts';
 
 describe('an edge whose only route to its hub is cut', () => {
   for (const dead of [[], ['x'], ['x', 'y']]) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { StreamDefinition } from '../../../src/state/streams/api.js';
-import type { DiskBackup } from '../../../src/testing/sim-disk.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { EdgePair } from './edge-pair.js';
+import type { StreamDefinition } from '../../../src/state/streams/api.ts';
+import type { DiskBackup } from '../../../src/testing/sim-disk.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { EdgePair } from './edge-pair.ts';
 
 /** One way in which a stream `copy` collects a stream `readings`. */
 interface Way {

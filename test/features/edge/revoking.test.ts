@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { PushQueue } from '../../../src/base/collections/push-queue.js';
-import { openHubLink } from '../../../src/features/edge/hub-link.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { PushQueue } from '../../../src/base/collections/push-queue.ts';
+import { openHubLink } from '../../../src/features/edge/hub-link.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const key = 'the key of the edge';
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { LiveAccess } from '../../../src/cluster/access/live-access.js';
-import { type Account, resolveAccess } from '../../../src/cluster/access/options.js';
-import { ByteWriter } from '../../../src/base/bytes.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { screenRecords } from '../../../src/features/edge/screen-records.js';
-import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
-import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
-import { EventReader, writeRecordHead } from '../../../src/state/streams/api/engine.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { LiveAccess } from '../../../src/cluster/access/live-access.ts';
+import { type Account, resolveAccess } from '../../../src/cluster/access/options.ts';
+import { ByteWriter } from '../../../src/base/bytes.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { screenRecords } from '../../../src/features/edge/screen-records.ts';
+import { RecordWriter } from '../../../src/io/storage/machine/record-writer.ts';
+import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.ts';
+import { EventReader, writeRecordHead } from '../../../src/state/streams/api/engine.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 const codec = createMsgpackCodec();
 const short = { decode: (bytes: Uint8Array, start: number, end: number) => codec.decode(bytes.subarray(start, end)) };

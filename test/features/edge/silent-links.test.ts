@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { GuestLinks } from '../../../src/cluster/link/guest-links.js';
-import { resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { seededSecrets } from '../../../src/testing/sim-cluster.js';
-import { EdgePair } from './edge-pair.js';
+import { GuestLinks } from '../../../src/cluster/link/guest-links.ts';
+import { resolveLinkOptions } from '../../../src/cluster/link/link-options.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { seededSecrets } from '../../../src/testing/sim-cluster.ts';
+import { EdgePair } from './edge-pair.ts';
 
 describe('a hub that closes the silent links of an edge', () => {
   it('keeps an idle RSocket client that uses the account of the edge', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { StreamDefinition } from '../../../src/state/streams/api.js';
-import { EdgePair } from './edge-pair.js';
+import type { StreamDefinition } from '../../../src/state/streams/api.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const collect = (stream: string, edge?: string): StreamDefinition => {
   return { sources: [edge === undefined ? { stream } : { stream, edge }] };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
-import { streamContract } from '../../../src/state/streams/stream-contract.js';
-import { EdgePair } from './edge-pair.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { chunkToBytes } from '../../../src/state/streams/machine/chunk.ts';
+import { streamContract } from '../../../src/state/streams/stream-contract.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const collectAll = { sources: [{ edge: '*', stream: 'readings' }] };
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as fc from 'fast-check';
-import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
-import { deflate, deflateSync } from '../../../src/io/nodejs/deflate.js';
-import type { ChannelMessage } from '../../../src/features/edge/edge-contract.js';
-import { EdgeCapacity } from '../../../src/features/edge/limits/edge-capacity.js';
-import { storeParts } from '../../../src/features/edge/store-parts.js';
-import type { Transfer } from '../../../src/state/streams/stream-host.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { chunkToBytes } from '../../../src/state/streams/machine/chunk.ts';
+import { deflate, deflateSync } from '../../../src/io/nodejs/deflate.ts';
+import type { ChannelMessage } from '../../../src/features/edge/edge-contract.ts';
+import { EdgeCapacity } from '../../../src/features/edge/limits/edge-capacity.ts';
+import { storeParts } from '../../../src/features/edge/store-parts.ts';
+import type { Transfer } from '../../../src/state/streams/stream-host.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 async function* messagesOf(parts: readonly ChannelMessage[]): AsyncGenerator<ChannelMessage, undefined> {
   await Promise.resolve();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { readField } from '../../../src/base/errors.js';
-import { HistoryNotes } from '../../../src/features/devices/api/history-notes.js';
-import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { EdgeSite, leakRule } from './edge-site.js';
+import { readField } from '../../../src/base/errors.ts';
+import { HistoryNotes } from '../../../src/features/devices/api/history-notes.ts';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { EdgeSite, leakRule } from './edge-site.ts';
 
 const history = '{ kind: history, name: plant }';
 

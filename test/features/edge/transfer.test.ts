@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import type { StreamDefinition } from '../../../src/state/streams/api.js';
-import { quietEdge } from '../../../src/testing/sim-network-faults.js';
-import { EdgePair } from './edge-pair.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import type { StreamDefinition } from '../../../src/state/streams/api.ts';
+import { quietEdge } from '../../../src/testing/sim-network-faults.ts';
+import { EdgePair } from './edge-pair.ts';
 
 const collectAll: StreamDefinition = { sources: [{ edge: '*', stream: 'readings' }] };
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { watchSilence } from '../../../src/features/edge/watch-silence.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { timeUntil } from '../../node/outages.js';
-import { CountedMetrics } from '../../testing/counted-metrics.js';
+import { readField } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { watchSilence } from '../../../src/features/edge/watch-silence.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { timeUntil } from '../../node/outages.ts';
+import { CountedMetrics } from '../../testing/counted-metrics.ts';
 
 const key = 'the key of the edge';
 const hubs = ['a', 'b'];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { hashAll, hashOf, inPieces, makeBytes, mebibyte } from './file-fixture.js';
+import { readField } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { hashAll, hashOf, inPieces, makeBytes, mebibyte } from './file-fixture.ts';
 
 const three = ['a', 'b', 'c'];
 const voters = three.map((name) => `${name}:7700`);

@@ -1,9 +1,9 @@
 import { createCipheriv, createHash } from 'node:crypto';
-import { must } from '../../../src/base/assert.js';
-import { deviceServices, type FilePart } from '../../../src/features/devices/api/device-services.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { ClusterNode } from '../../../src/index.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { deviceServices, type FilePart } from '../../../src/features/devices/api/device-services.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { ClusterNode } from '../../../src/index.ts';
+import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 export const mebibyte = 1024 * 1024;
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { FileInfo, Files } from '../../../src/features/files/api.js';
-import { filesRef } from '../../../src/features/files/files-ref.js';
-import { partBytes, wires } from '../../../src/features/files/wires.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { callWire } from '../../../src/host/operations/call-nodes.js';
-import type { NodeOptions } from '../../../src/index.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { askPart, hashAll, hashOf, hashParts, inPieces, makeBytes, mebibyte } from './file-fixture.js';
+import { must } from '../../../src/base/assert.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { FileInfo, Files } from '../../../src/features/files/api.ts';
+import { filesRef } from '../../../src/features/files/files-ref.ts';
+import { partBytes, wires } from '../../../src/features/files/wires.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { callWire } from '../../../src/host/operations/call-nodes.ts';
+import type { NodeOptions } from '../../../src/index.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { askPart, hashAll, hashOf, hashParts, inPieces, makeBytes, mebibyte } from './file-fixture.ts';
 
 const three = ['a', 'b', 'c'];
 const { copies: _copies, ...withoutReplication } = withReplication(three);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { hubAccessOf } from '../../../src/features/edge/api/hub-files.js';
-import type { FilesOptions, SignedFile } from '../../../src/features/files/api.js';
-import { EdgePair } from '../edge/edge-pair.js';
-import { askPart, fetchInSim, hashOf, hashParts, makeBytes, mebibyte } from './file-fixture.js';
+import { must } from '../../../src/base/assert.ts';
+import { hubAccessOf } from '../../../src/features/edge/api/hub-files.ts';
+import type { FilesOptions, SignedFile } from '../../../src/features/files/api.ts';
+import { EdgePair } from '../edge/edge-pair.ts';
+import { askPart, fetchInSim, hashOf, hashParts, makeBytes, mebibyte } from './file-fixture.ts';
 
 const bytes = makeBytes(mebibyte + 5);
 const sha256 = hashOf(bytes);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Plant } from '../../state/resources/plant.js';
+import { Plant } from '../../state/resources/plant.ts';
 
 describe('histories in one apply', () => {
   let plant: Plant;

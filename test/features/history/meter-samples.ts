@@ -1,5 +1,5 @@
-import { applyReading, type Meter, undoWrongReadings } from '../../../src/features/history/api/machine/meter.js';
-import { pickRandom, type Random } from '../../../src/base/random.js';
+import { applyReading, type Meter, undoWrongReadings } from '../../../src/features/history/api/machine/meter.ts';
+import { pickRandom, type Random } from '../../../src/base/random.ts';
 
 /** A reading of a meter. */
 export type Sample = readonly [timeMs: number, value: number];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { HistoryIntake } from '../../../src/features/history/intake/history-intake.js';
-import { TimestampAssigner } from '../../../src/features/history/intake/own-times.js';
-import { NaiveStore } from './naive-store.js';
-import { collect, describeHistoryStore } from './store-contract.js';
+import { HistoryIntake } from '../../../src/features/history/intake/history-intake.ts';
+import { TimestampAssigner } from '../../../src/features/history/intake/own-times.ts';
+import { NaiveStore } from './naive-store.ts';
+import { collect, describeHistoryStore } from './store-contract.ts';
 
 describeHistoryStore('the naive store', (check) => {
   const store = new NaiveStore();

@@ -3,7 +3,7 @@ import type {
   HistoryEntry,
   HistoryPoint,
   HistoryValue,
-} from '../../../src/features/history/api.js';
+} from '../../../src/features/history/api.ts';
 import type {
   DeviceRange,
   DeviceSummaries,
@@ -11,8 +11,8 @@ import type {
   StoreEntryQuery,
   StoreQuery,
   StoreSelection,
-} from '../../../src/features/history/history-store.js';
-import type { Summary } from '../../../src/features/history/machine/summary.js';
+} from '../../../src/features/history/history-store.ts';
+import type { Summary } from '../../../src/features/history/machine/summary.ts';
 
 interface Reading {
   readonly device: string;

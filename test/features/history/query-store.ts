@@ -1,9 +1,9 @@
-import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.js';
-import type { HistorySeries } from '../../../src/features/history/api.js';
-import type { HistoryStore } from '../../../src/features/history/history-store.js';
-import { QueryResultBuilder } from '../../../src/features/history/machine/query-result-builder.js';
-import { listPeriods } from '../../../src/features/history/machine/periods.js';
-import { type AggregatePlan, AggregateReader } from '../../../src/features/history/query/aggregate-reader.js';
+import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.ts';
+import type { HistorySeries } from '../../../src/features/history/api.ts';
+import type { HistoryStore } from '../../../src/features/history/history-store.ts';
+import { QueryResultBuilder } from '../../../src/features/history/machine/query-result-builder.ts';
+import { listPeriods } from '../../../src/features/history/machine/periods.ts';
+import { type AggregatePlan, AggregateReader } from '../../../src/features/history/query/aggregate-reader.ts';
 
 /** What a test may leave out has its default. */
 export interface StoreQuestion extends Partial<AggregatePlan> {

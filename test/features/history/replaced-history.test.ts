@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { errorText } from '../../../src/base/errors.js';
-import type { History } from '../../../src/features/history/api.js';
-import { findDevicePartition } from '../../../src/features/history/embedded/partitions.js';
-import { NodeHistories } from '../../../src/features/history/node-histories.js';
-import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { NaiveStore } from './naive-store.js';
-import { collect } from './store-contract.js';
+import { must } from '../../../src/base/assert.ts';
+import { errorText } from '../../../src/base/errors.ts';
+import type { History } from '../../../src/features/history/api.ts';
+import { findDevicePartition } from '../../../src/features/history/embedded/partitions.ts';
+import { NodeHistories } from '../../../src/features/history/node-histories.ts';
+import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { NaiveStore } from './naive-store.ts';
+import { collect } from './store-contract.ts';
 
 /** Sends each kind of request for a device that has two readings, and resolves with the numbers of readings. */
 async function useHistory(history: History, device: string, timeMs: number): Promise<readonly unknown[]> {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { retryStart } from '../../../src/features/history/retry-start.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { retryStart } from '../../../src/features/history/retry-start.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 async function startNode(options: { readonly history?: true } = {}) {
   const errors: string[] = [];
@@ -41,8 +41,8 @@ describe('the start of the history of a node', () => {
 
   it('is complete when the node is running, so that the first report and the first write are stored', async () => {
     await Promise.all([
-      import('../../../src/features/history/start.js'),
-      import('../../../src/state/streams/start.js'),
+      import('../../../src/features/history/start.ts'),
+      import('../../../src/state/streams/start.ts'),
     ]);
     const { cluster, node, errors } = await startNode({ history: true });
     const timeMs = cluster.simulator.wallMs() - 1000;

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../src/base/cancel.js';
-import { pickRandom, SeededRandom } from '../../../src/base/random.js';
-import { topicSegment } from '../../../src/base/topic.js';
-import { nameToRef } from '../../../src/features/devices/api/device-names.js';
-import type { HistoryEntry, HistoryPoint, HistoryValue } from '../../../src/features/history/api.js';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import { pickRandom, SeededRandom } from '../../../src/base/random.ts';
+import { topicSegment } from '../../../src/base/topic.ts';
+import { nameToRef } from '../../../src/features/devices/api/device-names.ts';
+import type { HistoryEntry, HistoryPoint, HistoryValue } from '../../../src/features/history/api.ts';
 import type {
   DeviceSummaries,
   HistoryStore,
   StoreEntryQuery,
   StoreSelection,
-} from '../../../src/features/history/history-store.js';
-import { HistoryIntake } from '../../../src/features/history/intake/history-intake.js';
-import type { Summary } from '../../../src/features/history/machine/summary.js';
-import { askStore } from './query-store.js';
-import { calculateRange, drawMeter, listDueNotes, type Sample } from './meter-samples.js';
-import { entryToKey, NaiveStore } from './naive-store.js';
+} from '../../../src/features/history/history-store.ts';
+import { HistoryIntake } from '../../../src/features/history/intake/history-intake.ts';
+import type { Summary } from '../../../src/features/history/machine/summary.ts';
+import { askStore } from './query-store.ts';
+import { calculateRange, drawMeter, listDueNotes, type Sample } from './meter-samples.ts';
+import { entryToKey, NaiveStore } from './naive-store.ts';
 
 /** An empty history for all devices, without a tenant, that keeps at least 30 days. */
 export interface StoreFixture {

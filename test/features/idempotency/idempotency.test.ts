@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
-import { idempotencyCapability } from '../../../src/cluster/rpc/idempotency-key.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { type Attempt, Bucket } from '../../../src/features/idempotency/machine/bucket.js';
-import { toCanonicalString } from '../../../src/features/idempotency/canonical-string.js';
+import { idempotencyCapability } from '../../../src/cluster/rpc/idempotency-key.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { type Attempt, Bucket } from '../../../src/features/idempotency/machine/bucket.ts';
+import { toCanonicalString } from '../../../src/features/idempotency/canonical-string.ts';
 import {
   cacheCalls,
   call,
@@ -16,8 +16,8 @@ import {
   type NodeOptions,
   notExecuted,
   oneWay,
-} from '../../../src/index.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+} from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const declined = defineError<{ left: number }>('declined');
 const till = defineService('till', {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { defineJob, type Jobs } from '../../../src/index.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { defineJob, type Jobs } from '../../../src/index.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const invoice = defineJob('invoice', {
   input: z.object({ day: z.string().transform((text) => new Date(text)), copies: z.number().default(1) }),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { createNode } from '../../../src/node/create-node.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { createNode } from '../../../src/node/create-node.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 describe('jobs in an embedded registry that fills up @slow', function fill() {
   this.timeout(60_000);

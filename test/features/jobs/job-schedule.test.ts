@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { JobSchedule } from '../../../src/features/jobs/job-schedule.js';
+import { JobSchedule } from '../../../src/features/jobs/job-schedule.ts';
 
 describe('the schedule of a job', () => {
   for (const [at, zone, from, ...times] of [

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { resolveJobSettings } from '../../../src/features/jobs/job-settings.js';
+import { resolveJobSettings } from '../../../src/features/jobs/job-settings.ts';
 
 describe('the options of a job', () => {
   it('accept durations with units', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { endedToInfo, endedToStatus } from '../../../src/features/jobs/job-records.js';
-import { readJobValue, resultToJobValue, toJobValue } from '../../../src/features/jobs/job-values.js';
-import { Order, plainOrder, Price } from '../../database-rows.js';
+import { endedToInfo, endedToStatus } from '../../../src/features/jobs/job-records.ts';
+import { readJobValue, resultToJobValue, toJobValue } from '../../../src/features/jobs/job-values.ts';
+import { Order, plainOrder, Price } from '../../database-rows.ts';
 
 const at = new Date(5000);
 

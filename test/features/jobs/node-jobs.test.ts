@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { must } from '../../../src/base/assert.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { sleep } from '../../../src/base/time/waiting.js';
+import { must } from '../../../src/base/assert.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
 import type {
   ActiveJobRun,
   DefinedJob,
@@ -14,14 +14,14 @@ import type {
   JobStart,
   JobStatus,
   ProxyRun,
-} from '../../../src/features/jobs/api.js';
-import { RetryLaterError, UnrecoverableError } from '../../../src/features/jobs/api/job-errors.js';
-import { jobs as jobsFeature } from '../../../src/features/jobs/feature.js';
-import { listStates } from '../../../src/features/jobs/job-states.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { eachPage } from '../../../src/host/operations/paging.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+} from '../../../src/features/jobs/api.ts';
+import { RetryLaterError, UnrecoverableError } from '../../../src/features/jobs/api/job-errors.ts';
+import { jobs as jobsFeature } from '../../../src/features/jobs/feature.ts';
+import { listStates } from '../../../src/features/jobs/job-states.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { eachPage } from '../../../src/host/operations/paging.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 let sim: SimCluster;
 let registry: MemoryRegistry;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { defineObject } from '../../../src/index.js';
-import { ObjectNodes } from './object-nodes.js';
+import { defineObject } from '../../../src/index.ts';
+import { ObjectNodes } from './object-nodes.ts';
 
 describe('the error of an object method', () => {
   it('names the type and method, and has the stack frame of a local or remote caller', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/base/clock.js';
-import { defineObject } from '../../../src/index.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { counter, createGate, ObjectNodes, upTo } from './object-nodes.js';
+import { after } from '../../../src/base/clock.ts';
+import { defineObject } from '../../../src/index.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { counter, createGate, ObjectNodes, upTo } from './object-nodes.ts';
 
 const seeds = upTo(Number(process.env['OBJECT_SEEDS'] ?? 1));
 const keys = upTo(16).map((n) => `k${n}`);

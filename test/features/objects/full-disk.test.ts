@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { defineObject } from '../../../src/index.js';
-import { ObjectNodes } from './object-nodes.js';
+import { defineObject } from '../../../src/index.ts';
+import { ObjectNodes } from './object-nodes.ts';
 
 const ticker = defineObject('ticker', {
   state: 0,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { counter, ObjectNodes } from './object-nodes.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { counter, ObjectNodes } from './object-nodes.ts';
 
 describe('a handover that does not end in time', () => {
   it('logs a warning with the consequence and the remedy', async () => {

@@ -7,9 +7,9 @@ import {
   type KeyedObject,
   type ObjectView,
   type ObjectClient,
-} from '../../../src/index.js';
-import type { Placement } from '../../../src/state/placement/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+} from '../../../src/index.ts';
+import type { Placement } from '../../../src/state/placement/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 /** A number for each key. */
 export const counter: ObjectType<

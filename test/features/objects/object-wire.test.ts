@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { findReminderTime, ObjectWire } from '../../../src/features/objects/object-wire.js';
-import { anyCharacter } from '../../any-character.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { findReminderTime, ObjectWire } from '../../../src/features/objects/object-wire.ts';
+import { anyCharacter } from '../../any-character.ts';
 
 const wire = new ObjectWire(createMsgpackCodec());
 const stored = Buffer.from(readFileSync('test/fixtures/object-format-1/order.hex', 'utf8').trim(), 'hex');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { ClusterError, defineObject, type KeyedObject } from '../../../src/index.js';
-import type { TypeInfo } from '../../../src/features/objects/object-info.js';
-import { counter, createGate, ObjectNodes, upTo } from './object-nodes.js';
+import { ClusterError, defineObject, type KeyedObject } from '../../../src/index.ts';
+import type { TypeInfo } from '../../../src/features/objects/object-info.ts';
+import { counter, createGate, ObjectNodes, upTo } from './object-nodes.ts';
 
 type Step = (object: KeyedObject<unknown[]>, input: unknown) => unknown;
 

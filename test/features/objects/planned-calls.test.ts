@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { afterFailure } from '../../../src/features/objects/planned-calls.js';
+import { must } from '../../../src/base/assert.ts';
+import { afterFailure } from '../../../src/features/objects/planned-calls.ts';
 
 describe('a reminder that fails', () => {
   it('is retried after 1 s, 2 s, and so on up to a minute', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { defineObject } from '../../../src/index.js';
-import { counter, ObjectNodes, upTo } from './object-nodes.js';
+import { defineObject } from '../../../src/index.ts';
+import { counter, ObjectNodes, upTo } from './object-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 const plain = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`) } };

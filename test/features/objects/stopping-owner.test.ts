@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { defineObject, type KeyedObject } from '../../../src/index.js';
-import { ObjectNodes, upTo } from './object-nodes.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { defineObject, type KeyedObject } from '../../../src/index.ts';
+import { ObjectNodes, upTo } from './object-nodes.ts';
 
 describe('an owner that stops', () => {
   it('moves the calls queued behind a running method to the next owner, in order', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { KeyedObject } from '../../../src/index.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { counter, ObjectNodes, upTo } from './object-nodes.js';
+import type { KeyedObject } from '../../../src/index.ts';
+import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { counter, ObjectNodes, upTo } from './object-nodes.ts';
 
 describe('a method that only the new version of a type has', () => {
   let cluster: SimCluster;

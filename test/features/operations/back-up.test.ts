@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { createCommandRuntime } from '../../../src/cli/command-work.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { backUp } from '../../../src/features/operations/commands/back-up.js';
-import { type NodeCondition, operationsContract } from '../../../src/host/operations-service/operations-contract.js';
-import type { GuestNode, MemberView } from '../../../src/host/commands/guest-node.js';
-import { FakeGuest, KeptTerminal } from '../../cli/cli-fixture.js';
-import { makeFolder } from '../../io/storage/real-folder.js';
+import { createCommandRuntime } from '../../../src/cli/command-work.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { backUp } from '../../../src/features/operations/commands/back-up.ts';
+import { type NodeCondition, operationsContract } from '../../../src/host/operations-service/operations-contract.ts';
+import type { GuestNode, MemberView } from '../../../src/host/commands/guest-node.ts';
+import { FakeGuest, KeptTerminal } from '../../cli/cli-fixture.ts';
+import { makeFolder } from '../../io/storage/real-folder.ts';
 
 /** What the node `a` knows of `b`. `starting`: only gossip names it. `unlinked`: its services are still known. */
 type Stage = 'starting' | 'suspect' | 'unlinked' | 'stopping' | 'withdrawn' | 'frozen' | 'gone' | 'refusing' | 'ready';

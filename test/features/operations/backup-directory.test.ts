@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeBackup } from '../../../src/features/operations/backup-directory.js';
-import { asOnSystem } from '../../io/nodejs/other-system.js';
-import { makeFolder } from '../../io/storage/real-folder.js';
+import { writeBackup } from '../../../src/features/operations/backup-directory.ts';
+import { asOnSystem } from '../../io/nodejs/other-system.ts';
+import { makeFolder } from '../../io/storage/real-folder.ts';
 
 describe('a backup directory', () => {
   for (const [system, onDisk] of [

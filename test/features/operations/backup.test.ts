@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
-import { type ClusterCopy, copyCluster } from '../../../src/features/operations/copy-cluster.js';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { SimFiles } from '../../../src/testing/sim-files.js';
-import { BusyCluster, nodes } from './busy-cluster.js';
-import { must } from '../../../src/base/assert.js';
-import { writeRestoreNote } from '../../../src/host/restore-note.js';
+import { type ClusterCopy, copyCluster } from '../../../src/features/operations/copy-cluster.ts';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { SimFiles } from '../../../src/testing/sim-files.ts';
+import { BusyCluster, nodes } from './busy-cluster.ts';
+import { must } from '../../../src/base/assert.ts';
+import { writeRestoreNote } from '../../../src/host/restore-note.ts';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 3);
 const target = { node: 'a', timeoutMs: 9000 };

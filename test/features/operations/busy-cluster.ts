@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 export const nodes = ['a', 'b', 'c'] as const;
 const echo = defineService('echo', { version: '1.0.0', methods: { say: call<number, number>() } });

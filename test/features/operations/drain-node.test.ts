@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { ClusterError, type ErrorCode } from '../../../src/base/errors.js';
-import { drainNode } from '../../../src/features/operations/commands/drain-node.js';
-import type { GuestCommandRuntime } from '../../../src/host/commands/command.js';
+import { ClusterError, type ErrorCode } from '../../../src/base/errors.ts';
+import { drainNode } from '../../../src/features/operations/commands/drain-node.ts';
+import type { GuestCommandRuntime } from '../../../src/host/commands/command.ts';
 
 /** The member `b` is listed at once, and its services after `knownAfterMs`. */
 function createWork(knownAfterMs: number) {

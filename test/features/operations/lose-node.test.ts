@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { type LossReport, invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { defineObject } from '../../../src/index.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { type LossReport, invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { defineObject } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const counter = defineObject('counter', {
   slots: 4,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findMissingReplicas } from '../../../src/features/operations/missing-replicas.js';
+import { findMissingReplicas } from '../../../src/features/operations/missing-replicas.ts';
 
 /** Each letter is a process on the machine of that name. */
 function judge(machines: string): string {

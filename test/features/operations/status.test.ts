@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 

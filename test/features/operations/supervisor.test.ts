@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { availableParallelism } from 'node:os';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { toProcessOptions } from '../../../src/node/processes/process-options.js';
-import { countProcesses } from '../../../src/node/processes/supervise.js';
-import { Supervisor } from '../../../src/node/processes/supervisor.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { toProcessOptions } from '../../../src/node/processes/process-options.ts';
+import { countProcesses } from '../../../src/node/processes/supervise.ts';
+import { Supervisor } from '../../../src/node/processes/supervisor.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the process supervisor', () => {
   const crash = new ClusterError('internal', 'crash');

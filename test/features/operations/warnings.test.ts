@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { type Concern, healthOf } from '../../../src/host/node-health.js';
-import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { type Concern, healthOf } from '../../../src/host/node-health.ts';
+import { reportToLines } from '../../../src/state/resources/commands/resource-lines.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const concern: Concern = { kind: 'stopped', subject: 'stream a', message: 'the disk is full', remedy: 'make room' };
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { type Logger, silentLogger } from '../../../src/base/logger.js';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { healthOf, mergeWeakPoints } from '../../../src/host/node-health.js';
-import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
-import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { type Logger, silentLogger } from '../../../src/base/logger.ts';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { healthOf, mergeWeakPoints } from '../../../src/host/node-health.ts';
+import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.ts';
+import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const stored = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`) } };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';
-import { FakeClient } from '../devices/fake-client.js';
-import { RolloutSite } from './rollout-site.js';
+import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.ts';
+import { FakeClient } from '../devices/fake-client.ts';
+import { RolloutSite } from './rollout-site.ts';
 
 const url = /^http:\/\/files\.test\/[\w-]{32}\/lamp\.bin$/;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../src/base/text.js';
-import type { RolloutStatus } from '../../../src/features/rollouts/api.js';
-import { makeCommandLine } from '../../cli/cli-fixture.js';
-import { key, publish, subscribe, TenantSite } from '../../cluster/access/tenant-site.js';
-import type { RawClient } from '../broker/gateway/mqtt-fixture.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import type { RolloutStatus } from '../../../src/features/rollouts/api.ts';
+import { makeCommandLine } from '../../cli/cli-fixture.ts';
+import { key, publish, subscribe, TenantSite } from '../../cluster/access/tenant-site.ts';
+import type { RawClient } from '../broker/gateway/mqtt-fixture.ts';
 
 describe('the rollout operations', function operations() {
   this.timeout(60_000);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { countCapacity, weightOf } from '../../../src/features/rollouts/rollout-capacity.js';
+import { countCapacity, weightOf } from '../../../src/features/rollouts/rollout-capacity.ts';
 
 describe('features/rollouts/rollout-capacity', () => {
   it('weighs a name by its stored size in bytes', () => {

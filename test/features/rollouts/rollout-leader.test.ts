@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { rolloutHooksOf } from '../../../src/features/devices/api/message-hold.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { createExtension } from '../../../src/features/rollouts/firmware-service.js';
-import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
-import { UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { takeRows } from '../../../src/host/operations/paging.js';
-import { FakeClient } from '../devices/fake-client.js';
-import { EdgePair } from '../edge/edge-pair.js';
-import { askPart } from '../files/file-fixture.js';
-import { RolloutSite } from './rollout-site.js';
+import { readField } from '../../../src/base/errors.ts';
+import { rolloutHooksOf } from '../../../src/features/devices/api/message-hold.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { createExtension } from '../../../src/features/rollouts/firmware-service.ts';
+import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.ts';
+import { UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { takeRows } from '../../../src/host/operations/paging.ts';
+import { FakeClient } from '../devices/fake-client.ts';
+import { EdgePair } from '../edge/edge-pair.ts';
+import { askPart } from '../files/file-fixture.ts';
+import { RolloutSite } from './rollout-site.ts';
 
 describe('features/rollouts/rollout-leader', () => {
   it('halts, retries with a new id, resumes, and gives an offline device a fresh signed URL', async () => {

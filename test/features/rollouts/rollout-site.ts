@@ -1,12 +1,12 @@
-import { textToBytes } from '../../../src/base/text.js';
-import type { DeviceProtocol } from '../../../src/features/devices/api/device.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import type { Rollouts, RolloutStatus } from '../../../src/features/rollouts/api.js';
-import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
-import { type UpdateBehaviour, UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { settleLoading } from '../../settle-loading.js';
-import { Plant } from '../../state/resources/plant.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import type { DeviceProtocol } from '../../../src/features/devices/api/device.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import type { Rollouts, RolloutStatus } from '../../../src/features/rollouts/api.ts';
+import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.ts';
+import { type UpdateBehaviour, UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { Plant } from '../../state/resources/plant.ts';
 
 /** Simulated nodes with gateways, and the file `lamp.bin`. */
 export class RolloutSite {

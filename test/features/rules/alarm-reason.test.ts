@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { ThingModel } from '../../../src/features/devices/api/product.js';
-import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { outputsOf } from './dry-run-fixture.js';
+import type { ThingModel } from '../../../src/features/devices/api/product.ts';
+import { findReasonText } from '../../../src/features/rules/api/alarm-value.ts';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
+import { outputsOf } from './dry-run-fixture.ts';
 
 const room: ThingModel = {
   properties: {

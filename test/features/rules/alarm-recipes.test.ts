@@ -1,13 +1,13 @@
 /** The recipes of the guide to alarms, with their expressions as the page has them. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import type { DeviceState } from '../../../src/features/devices/api/device.js';
-import { stateTopic } from '../../../src/features/devices/directory/device-name.js';
-import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
-import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { LocalRule } from './state/local-rule.js';
-import { outputsOf } from './dry-run-fixture.js';
+import type { DeviceState } from '../../../src/features/devices/api/device.ts';
+import { stateTopic } from '../../../src/features/devices/directory/device-name.ts';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.ts';
+import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { LocalRule } from './state/local-rule.ts';
+import { outputsOf } from './dry-run-fixture.ts';
 
 const page = 'docs/guide/alarms.md';
 const minuteMs = 60_000;

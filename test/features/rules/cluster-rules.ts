@@ -1,8 +1,8 @@
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { combineRuleFileErrors } from '../../../src/features/rules/rule-file-error.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import type { RuleSteps } from '../../../src/features/rules/api.js';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { combineRuleFileErrors } from '../../../src/features/rules/rule-file-error.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
+import type { RuleSteps } from '../../../src/features/rules/api.ts';
 
 /** Starts the rules of a text on a node. They stop with it. */
 export async function runRuleText(node: ClusterNode, text: string, steps: RuleSteps = {}): Promise<StartedRunner> {

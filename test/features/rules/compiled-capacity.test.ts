@@ -1,10 +1,10 @@
 import { deepEqual, equal, match, ok } from 'node:assert/strict';
-import { toMonotonicMs } from '../../../src/base/clock.js';
-import { CompiledCapacity } from '../../../src/features/rules/compiled-capacity.js';
-import { HeapShare } from '../../../src/features/rules/fields/rule-weight.js';
-import { createRuleKind } from '../../../src/features/rules/kinds.js';
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { toMonotonicMs } from '../../../src/base/clock.ts';
+import { CompiledCapacity } from '../../../src/features/rules/compiled-capacity.ts';
+import { HeapShare } from '../../../src/features/rules/fields/rule-weight.ts';
+import { createRuleKind } from '../../../src/features/rules/kinds.ts';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const compileWithin = (freeBytes: number, text: string) =>
   compileRules([{ file: 'r', text, heap: new HeapShare({ freeBytes, remedy: '' }) }], { wallMs: () => 0 });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { toJson } from '../../../src/base/plain-json.js';
-import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
-import { createLocalHost } from '../../../src/features/rules/cluster/local-host.js';
-import { runDryRun, type DryRunSetup } from '../../../src/features/rules/dry-run/rule-dry-run.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { toJson } from '../../../src/base/plain-json.ts';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.ts';
+import { createLocalHost } from '../../../src/features/rules/cluster/local-host.ts';
+import { runDryRun, type DryRunSetup } from '../../../src/features/rules/dry-run/rule-dry-run.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** What rules send for these events, and their failures, each as one line. Time begins at 0. */
 export async function outputsOf(

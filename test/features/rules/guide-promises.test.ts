@@ -1,16 +1,16 @@
 /** Statements of the guides to rules and alarms that no example block shows. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { textToBytes } from '../../../src/base/text.js';
-import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
-import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
-import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { runBlock } from '../../docs/run-block.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { runRuleText } from './cluster-rules.js';
-import { head, LocalRule } from './state/local-rule.js';
-import { outputsOf } from './dry-run-fixture.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.ts';
+import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { runBlock } from '../../docs/run-block.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { runRuleText } from './cluster-rules.ts';
+import { head, LocalRule } from './state/local-rule.ts';
+import { outputsOf } from './dry-run-fixture.ts';
 
 const alarms = 'docs/guide/alarms.md';
 const minuteMs = 60_000;

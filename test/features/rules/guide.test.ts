@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { readNamedBlock } from '../../docs/snippets.js';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
 
 const page = 'docs/guide/devices.md';
 

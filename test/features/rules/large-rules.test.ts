@@ -1,9 +1,9 @@
 import { deepEqual, equal, fail, ok } from 'node:assert/strict';
-import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
-import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
-import type { TenantReach } from '../../../src/features/rules/fields/file-field.js';
-import { outlastsOutputs } from '../../../src/features/rules/flow/flow-waits.js';
-import { compileRules, compileRulesInSlices } from '../../../src/features/rules/rule-compiler.js';
+import { describeFlow } from '../../../src/features/rules/check/describe-flow.ts';
+import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.ts';
+import type { TenantReach } from '../../../src/features/rules/fields/file-field.ts';
+import { outlastsOutputs } from '../../../src/features/rules/flow/flow-waits.ts';
+import { compileRules, compileRulesInSlices } from '../../../src/features/rules/rule-compiler.ts';
 
 const clock = { wallMs: () => 0 };
 

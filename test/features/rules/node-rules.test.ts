@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Pending } from '../../../src/base/pending.js';
-import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { createNode } from '../../../src/node/create-node.js';
-import { startRules } from '../../../src/features/rules/node-rules.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { Pending } from '../../../src/base/pending.ts';
+import { defineRuleStep } from '../../../src/features/rules/define-rule-step.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { createNode } from '../../../src/node/create-node.ts';
+import { startRules } from '../../../src/features/rules/node-rules.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('rules on a node', () => {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-rules-'));

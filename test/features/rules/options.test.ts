@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
-import { fieldToSchema } from '../../../src/config/json-schema.js';
-import type { RuleSteps } from '../../../src/features/rules/api.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
-import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
-import { documentKinds } from '../../../src/features/rules/kinds.js';
-import { ruleFields, stepFields } from '../../../src/features/rules/options.js';
-import { compileRules, type RuleSource } from '../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
-import type { CompiledRule } from '../../../src/features/rules/rule-reader.js';
-import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
-import type { ResourceDocument } from '../../../src/host/resource-kind.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { runRuleText } from './cluster-rules.js';
+import { fieldToSchema } from '../../../src/config/json-schema.ts';
+import type { RuleSteps } from '../../../src/features/rules/api.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { describeFlow } from '../../../src/features/rules/check/describe-flow.ts';
+import { defineRuleStep } from '../../../src/features/rules/define-rule-step.ts';
+import { documentKinds } from '../../../src/features/rules/kinds.ts';
+import { ruleFields, stepFields } from '../../../src/features/rules/options.ts';
+import { compileRules, type RuleSource } from '../../../src/features/rules/rule-compiler.ts';
+import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.ts';
+import type { CompiledRule } from '../../../src/features/rules/rule-reader.ts';
+import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.ts';
+import type { ResourceDocument } from '../../../src/host/resource-kind.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { runRuleText } from './cluster-rules.ts';
 
 const head = 'name: r\nfrom: /in/{device}\n';
 const mailWith = (password: string): string =>

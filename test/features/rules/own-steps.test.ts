@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
-import type { RuleExtensions } from '../../../src/features/rules/api.js';
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
-import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { Plant } from '../../state/resources/plant.js';
-import { runRuleText } from './cluster-rules.js';
-import { PlainCluster } from '../devices/plain-bus.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { defineRuleStep } from '../../../src/features/rules/define-rule-step.ts';
+import type { RuleExtensions } from '../../../src/features/rules/api.ts';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.ts';
+import { RuleRunner } from '../../../src/features/rules/rule-runner.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { Plant } from '../../state/resources/plant.ts';
+import { runRuleText } from './cluster-rules.ts';
+import { PlainCluster } from '../devices/plain-bus.ts';
 
 const collected: unknown[] = [];
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { toEventTime } from '../../../src/features/rules/fields/read-times.js';
-import { ruleMessage } from '../../../src/testing/conformance/rule-node.js';
-import { outputsOf } from './dry-run-fixture.js';
+import { toEventTime } from '../../../src/features/rules/fields/read-times.ts';
+import { ruleMessage } from '../../../src/testing/conformance/rule-node.ts';
+import { outputsOf } from './dry-run-fixture.ts';
 
 describe('a rule reads by path', () => {
   const properties = { 'switch:0': { apower: 3, output: false }, ENERGY: { Power: [1, 2] }, 'fw.v1': { 'a.b': 4 } };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { ClusterError } from '../../../src/base/errors.js';
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { combineRuleFileErrors, formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { combineRuleFileErrors, formatRuleFileError } from '../../../src/features/rules/rule-file-error.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const good = 'name: r\nfrom: /a/{x}\nto: /b\n';
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { createRuleCounters } from '../../../src/features/rules/rule-counters.js';
-import type { CompiledRule } from '../../../src/features/rules/rule-reader.js';
-import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
-import type { BusApi, SubscribeOptions } from '../../../src/cluster/bus/api.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { PlainCluster } from '../devices/plain-bus.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
+import { createRuleCounters } from '../../../src/features/rules/rule-counters.ts';
+import type { CompiledRule } from '../../../src/features/rules/rule-reader.ts';
+import { RuleRunner } from '../../../src/features/rules/rule-runner.ts';
+import type { BusApi, SubscribeOptions } from '../../../src/cluster/bus/api.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { PlainCluster } from '../devices/plain-bus.ts';
 
 const hot = `
 name: hot

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { createLocalHost } from '../../../src/features/rules/cluster/local-host.js';
-import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
-import type { RuleRunnerOptions } from '../../../src/features/rules/runner-options.js';
-import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import type { SinkClaim, Sinks } from '../../../src/state/sinks/api.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { createLocalHost } from '../../../src/features/rules/cluster/local-host.ts';
+import { RuleRunner } from '../../../src/features/rules/rule-runner.ts';
+import type { RuleRunnerOptions } from '../../../src/features/rules/runner-options.ts';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.ts';
+import type { SinkClaim, Sinks } from '../../../src/state/sinks/api.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** Gives an event to the rule, and returns `kept`, `waits` or the code of the error. */
 type Give = (value: unknown, headers?: Record<string, string>) => Promise<string>;

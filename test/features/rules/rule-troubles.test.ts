@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
-import { RuleMonitor } from '../../../src/features/rules/rule-monitor.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { commitToLines } from '../../../src/state/resources/commands/resource-lines.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { TenantSite } from '../../cluster/access/tenant-site.js';
-import { settleLoading } from '../../settle-loading.js';
-import { Plant } from '../../state/resources/plant.js';
-import { startFleet } from '../devices/directory/fleet-fixture.js';
-import { runRuleText } from './cluster-rules.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
+import { RuleMonitor } from '../../../src/features/rules/rule-monitor.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { commitToLines } from '../../../src/state/resources/commands/resource-lines.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { TenantSite } from '../../cluster/access/tenant-site.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { Plant } from '../../state/resources/plant.ts';
+import { startFleet } from '../devices/directory/fleet-fixture.ts';
+import { runRuleText } from './cluster-rules.ts';
 
 const topicOf = (id: string): string => `/device/boiler/${id}/message/property/report`;
 const product = (property: string): string => `{ kind: product, name: boiler, properties: { ${property}: number } }`;

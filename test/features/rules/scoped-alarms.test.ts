@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createDeviceSet } from '../../../src/cluster/access/scope.js';
-import type { Alarm, AlarmPage, AlarmQuery } from '../../../src/features/rules/api/rule-state.js';
-import { listInScope } from '../../../src/features/rules/scoped-alarms.js';
-import type { PermissionHolder } from '../../../src/host/operations/operation-request.js';
+import { createDeviceSet } from '../../../src/cluster/access/scope.ts';
+import type { Alarm, AlarmPage, AlarmQuery } from '../../../src/features/rules/api/rule-state.ts';
+import { listInScope } from '../../../src/features/rules/scoped-alarms.ts';
+import type { PermissionHolder } from '../../../src/host/operations/operation-request.ts';
 
 const alarms = Array.from({ length: 2500 }, (_, index): Alarm => {
   const key = String(index).padStart(4, '0');

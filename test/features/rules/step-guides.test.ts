@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { textToBytes } from '../../../src/base/text.js';
-import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
-import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.js';
-import { findAllBlocks, readNamedBlock } from '../../docs/snippets.js';
-import { outputsOf } from './dry-run-fixture.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.ts';
+import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.ts';
+import { findAllBlocks, readNamedBlock } from '../../docs/snippets.ts';
+import { outputsOf } from './dry-run-fixture.ts';
 
 const report = (device: string, properties: object): DryRunEvent => ({
   topic: `/device/${device}/message/property/report`,

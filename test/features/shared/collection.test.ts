@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ClusterError } from '../../../src/base/errors.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import { Collection } from '../../../src/features/shared/collection.js';
-import { Replica } from '../../../src/features/shared/replica.js';
-import { findRecord } from '../../../src/features/shared/shared-record.js';
-import { bytesToPage, bytesToRequest } from '../../../src/features/shared/shared-wire.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { Collection } from '../../../src/features/shared/collection.ts';
+import { Replica } from '../../../src/features/shared/replica.ts';
+import { findRecord } from '../../../src/features/shared/shared-record.ts';
+import { bytesToPage, bytesToRequest } from '../../../src/features/shared/shared-wire.ts';
 
 const large = 'x'.repeat(60_000);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { OwnedSlot } from '../../../src/features/shared/owned-slot.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { OwnedSlot } from '../../../src/features/shared/owned-slot.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('shared data that nobody watches and that does not expire', () => {
   afterEach(() => mock.restoreAll());

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
+import { healthOf } from '../../../src/host/node-health.ts';
 import { readFileSync } from 'node:fs';
 import type { Observable } from 'rxjs';
-import { must } from '../../../src/base/assert.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import type { SharedData } from '../../../src/features/shared/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import type { SharedData } from '../../../src/features/shared/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const seed = Number(process.env['SHARED_SEED'] ?? 1);
 let sim: SimCluster;

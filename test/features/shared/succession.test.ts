@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { shared } from '../../../src/features/shared/feature.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { shared } from '../../../src/features/shared/feature.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 let sim: SimCluster;
 let warnings: string[];

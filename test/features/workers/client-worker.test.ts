@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { ClusterError } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { ClientWorker } from '../../../src/clients/http/client-worker.js';
-import { ConsoleRequests } from '../../../src/clients/http/console-requests.js';
-import { RetryLaterError } from '../../../src/features/jobs/api/job-errors.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { ClientWorker } from '../../../src/clients/http/client-worker.ts';
+import { ConsoleRequests } from '../../../src/clients/http/console-requests.ts';
+import { RetryLaterError } from '../../../src/features/jobs/api/job-errors.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('a client worker that only receives retry', () => {
   it('stops long before its lease expires, and does not treat its task as lost', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readWorkId, writeWorkId } from '../../../src/features/workers/work-permissions.js';
-import { WorkerSite } from './worker-site.js';
+import { readWorkId, writeWorkId } from '../../../src/features/workers/work-permissions.ts';
+import { WorkerSite } from './worker-site.ts';
 
 for (const store of ['the registry', 'a stream']) {
   describe(`a run in ${store} whose worker outlives its node @slow`, function suite() {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { type Taken, WorkerSite } from './worker-site.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { type Taken, WorkerSite } from './worker-site.ts';
 
 const seen = ({ tasks }: Taken): string => tasks.map(({ value, attempt }) => `${String(value)}#${attempt}`).join(' ');
 const sources = {

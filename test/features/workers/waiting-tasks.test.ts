@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { groupOnlyCapability } from '../../../src/cluster/bus/bypass-mark.js';
-import { defineService, oneWay } from '../../../src/cluster/rpc/contract.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { Metrics } from '../../../src/io/metrics/api.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { WorkerSite } from './worker-site.js';
+import { groupOnlyCapability } from '../../../src/cluster/bus/bypass-mark.ts';
+import { defineService, oneWay } from '../../../src/cluster/rpc/contract.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { Metrics } from '../../../src/io/metrics/api.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { WorkerSite } from './worker-site.ts';
 
 const group = { group: 'own', topics: ['/own/{id}'] };
 const service = { service: 'shop', version: '1.0.0', methods: ['price'], oneWay: ['note'] };

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import type { ConsoleApp } from '../../../src/console/console-app.js';
-import type { ConsoleResponse } from '../../../src/console/http-message.js';
-import { openConsole } from '../../../src/console/open-console.js';
-import { CancelSource } from '../../../src/base/cancel.js';
-import { textToBytes } from '../../../src/base/text.js';
-import type { SettledTask, WorkTask } from '../../../src/features/workers/api.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { sentToText } from '../../console/sent-text.js';
-import { settleLoading } from '../../settle-loading.js';
-import { Plant } from '../../state/resources/plant.js';
+import type { ConsoleApp } from '../../../src/console/console-app.ts';
+import type { ConsoleResponse } from '../../../src/console/http-message.ts';
+import { openConsole } from '../../../src/console/open-console.ts';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import type { SettledTask, WorkTask } from '../../../src/features/workers/api.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { sentToText } from '../../console/sent-text.ts';
+import { settleLoading } from '../../settle-loading.ts';
+import { Plant } from '../../state/resources/plant.ts';
 
 /** The key of every account. */
 export const key = 'the key of each account';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { call, defineService, oneWay } from '../../../src/cluster/rpc/contract.js';
-import { defineError } from '../../../src/cluster/rpc/define-error.js';
-import { readField } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { writeWorkId } from '../../../src/features/workers/work-permissions.js';
-import { auditOf } from '../../../src/host/node-audit.js';
-import { sentToText } from '../../console/sent-text.js';
-import { key, type Taken, WorkerSite } from './worker-site.js';
+import { call, defineService, oneWay } from '../../../src/cluster/rpc/contract.ts';
+import { defineError } from '../../../src/cluster/rpc/define-error.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { writeWorkId } from '../../../src/features/workers/work-permissions.ts';
+import { auditOf } from '../../../src/host/node-audit.ts';
+import { sentToText } from '../../console/sent-text.ts';
+import { key, type Taken, WorkerSite } from './worker-site.ts';
 
 const seen = ({ tasks }: Taken): string => tasks.map(({ value, attempt }) => `${String(value)}#${attempt}`).join(' ');
 const orError = (work: Promise<unknown>): Promise<unknown> => work.catch((error: unknown) => error);

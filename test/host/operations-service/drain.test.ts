@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { startVoters } from '../../state/registry/embedded/voter-cluster.js';
-import { BusyCluster } from '../../features/operations/busy-cluster.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { startVoters } from '../../state/registry/embedded/voter-cluster.ts';
+import { BusyCluster } from '../../features/operations/busy-cluster.ts';
 
 describe('drain @slow', () => {
   it('of two nodes concurrently stops only the one that the registry can lose', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { compareVersions, describeVersion } from '../../../src/host/operations-service/version-checks.js';
-import { versionTag } from '../../../src/host/node-version.js';
+import { compareVersions, describeVersion } from '../../../src/host/operations-service/version-checks.ts';
+import { versionTag } from '../../../src/host/node-version.ts';
 
 function compare(...nodes: readonly (readonly [node: string, version: string])[]): string {
   const { result, text } = compareVersions(nodes.map(([node, version]) => ({ node, tags: { [versionTag]: version } })));

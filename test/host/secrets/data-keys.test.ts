@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { textToBytes } from '../../../src/base/text.js';
-import { deviceRevocationsOf } from '../../../src/features/devices/api/directory.js';
-import { openEntry, sealEntry } from '../../../src/features/devices/directory/sealed-secrets.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { dataKeysOf } from '../../../src/host/node-data-keys.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { departedGraceMs, secretsTable } from '../../../src/host/secrets/key-agreement.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import { deviceRevocationsOf } from '../../../src/features/devices/api/directory.ts';
+import { openEntry, sealEntry } from '../../../src/features/devices/directory/sealed-secrets.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { dataKeysOf } from '../../../src/host/node-data-keys.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { departedGraceMs, secretsTable } from '../../../src/host/secrets/key-agreement.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];
 const clusterKey = 'the cluster key, which has 32 characters';

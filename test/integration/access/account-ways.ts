@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { inspect } from 'node:util';
 import { WebSocket } from 'ws';
-import { connect } from '../../../src/clients/browser/connect.js';
-import type { Role } from '../../../src/cluster/access/options.js';
-import { readField } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import type { BusApi } from '../../../src/cluster/bus/api.js';
-import type { ClusterNode } from '../../../src/index.js';
-import { type Client, key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { serve, type Site } from './site.js';
+import { connect } from '../../../src/clients/browser/connect.ts';
+import type { Role } from '../../../src/cluster/access/options.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import type { BusApi } from '../../../src/cluster/bus/api.ts';
+import type { ClusterNode } from '../../../src/index.ts';
+import { type Client, key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { serve, type Site } from './site.ts';
 import {
   defineWay,
   noBroker,
@@ -23,7 +23,7 @@ import {
   tryInOrder,
   trySizes,
   type Way,
-} from './way.js';
+} from './way.ts';
 
 /** One account for the console, the browser and the edge. */
 export const rights = {

@@ -9,13 +9,13 @@ import {
   defineDeviceProtocol,
   type DeviceListenerOptions,
   startListener,
-} from '../../../src/index.js';
-import { key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { codeOf } from '../real-brokers.js';
-import { modemWay } from './modem-way.js';
-import { pem, type Site } from './site.js';
-import { defineWay, onlyDevices, quotas, tryInOrder, trySizes, type Way } from './way.js';
+} from '../../../src/index.ts';
+import { key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { codeOf } from '../real-brokers.ts';
+import { modemWay } from './modem-way.ts';
+import { pem, type Site } from './site.ts';
+import { defineWay, onlyDevices, quotas, tryInOrder, trySizes, type Way } from './way.ts';
 
 /** A client that has logged in as `boiler/NAME`. */
 interface Device {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { WebSocket } from 'ws';
-import { connect } from '../../../src/clients/browser/connect.js';
-import { createMqttGateway } from '../../../src/index.js';
-import { key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { codeOf } from '../real-brokers.js';
-import { Site } from './site.js';
-import { tryEach } from './way.js';
+import { connect } from '../../../src/clients/browser/connect.ts';
+import { createMqttGateway } from '../../../src/index.ts';
+import { key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { codeOf } from '../real-brokers.ts';
+import { Site } from './site.ts';
+import { tryEach } from './way.ts';
 
 describe('the quotas for what a login holds open', function suite() {
   this.timeout(60_000);

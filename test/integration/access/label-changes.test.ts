@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import type { IClientOptions, MqttClient } from 'mqtt';
-import { brokerContract } from '../../../src/features/broker/operations.js';
-import { collect } from '../../features/devices/directory/fleet-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { Site } from './site.js';
+import { brokerContract } from '../../../src/features/broker/operations.ts';
+import { collect } from '../../features/devices/directory/fleet-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { Site } from './site.ts';
 
 describe('an MQTT client whose account names a label', function suite() {
   this.timeout(60_000);

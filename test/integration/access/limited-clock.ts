@@ -7,8 +7,8 @@ import {
   toMonotonicMs,
   toWallMs,
   type WallMs,
-} from '../../../src/base/clock.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+} from '../../../src/base/clock.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
 
 interface Timer {
   readonly at: number;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
-import { productsOf } from '../../../src/features/devices/api/node-products.js';
-import { rtuFrames } from '../../../src/features/devices/network/modbus/modbus-frames.js';
-import { type DeviceListenerOptions, startListener } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import type { Site } from './site.js';
-import { defineWay, onlyDevices, type Way } from './way.js';
+import { productsOf } from '../../../src/features/devices/api/node-products.ts';
+import { rtuFrames } from '../../../src/features/devices/network/modbus/modbus-frames.ts';
+import { type DeviceListenerOptions, startListener } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import type { Site } from './site.ts';
+import { defineWay, onlyDevices, type Way } from './way.ts';
 
 const reportsOf = (site: Site, id: string): number =>
   site.published.filter((topic) => topic === `/device/well/${id}/message/property/report`).length;

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { SignJWT } from 'jose';
 import type { IClientOptions, MqttClient } from 'mqtt';
-import { errorText } from '../../../src/base/errors.js';
-import { findBusTopic } from '../../../src/io/mqtt/machine/topic-map.js';
-import { key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { codeOf, nextDisconnect } from '../real-brokers.js';
-import { acl, jwtSecret, pem, type Site } from './site.js';
-import { defineWay, noBus, noEdge, paddings, type Row, tryEach, tryInOrder, type Way } from './way.js';
-import { productsOf } from '../../../src/features/devices/api/node-products.js';
+import { errorText } from '../../../src/base/errors.ts';
+import { findBusTopic } from '../../../src/io/mqtt/machine/topic-map.ts';
+import { key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { codeOf, nextDisconnect } from '../real-brokers.ts';
+import { acl, jwtSecret, pem, type Site } from './site.ts';
+import { defineWay, noBus, noEdge, paddings, type Row, tryEach, tryInOrder, type Way } from './way.ts';
+import { productsOf } from '../../../src/features/devices/api/node-products.ts';
 
 /** A user that may use the topics below `base`, and none below `boiler/other`. */
 interface User {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { createConsole, type ClusterNode } from '../../../src/index.js';
-import { Client } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { httpCells, rights, toVisitor } from './account-ways.js';
-import { pem, type Site } from './site.js';
-import { Browser, oidcClient, TestProvider } from './test-provider.js';
-import { defineWay, type Way } from './way.js';
+import { createConsole, type ClusterNode } from '../../../src/index.ts';
+import { Client } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { httpCells, rights, toVisitor } from './account-ways.ts';
+import { pem, type Site } from './site.ts';
+import { Browser, oidcClient, TestProvider } from './test-provider.ts';
+import { defineWay, type Way } from './way.ts';
 
 /** A console with a provider. */
 export interface OidcConsole {

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock } from 'node:test';
-import { resolveNodeConfig } from '../../../src/cli/node-config.js';
-import { type ClusterNode, createConsole } from '../../../src/index.js';
-import { Client, Consoles } from '../console/console-fixture.js';
-import { type OidcConsole, startOidc } from './oidc-ways.js';
-import { pem } from './site.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { Browser } from './test-provider.js';
+import { resolveNodeConfig } from '../../../src/cli/node-config.ts';
+import { type ClusterNode, createConsole } from '../../../src/index.ts';
+import { Client, Consoles } from '../console/console-fixture.ts';
+import { type OidcConsole, startOidc } from './oidc-ways.ts';
+import { pem } from './site.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { Browser } from './test-provider.ts';
 
 describe('a console with an OIDC provider', function suite() {
   this.timeout(120_000);

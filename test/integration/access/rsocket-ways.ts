@@ -1,9 +1,9 @@
-import { readField } from '../../../src/base/errors.js';
-import { call, connectRsocket, defineService, type RsocketServer } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import { rights } from './account-ways.js';
-import type { Site } from './site.js';
-import { defineWay, noBroker, noDevice, noEdge, paddings, tryEach, type Way } from './way.js';
+import { readField } from '../../../src/base/errors.ts';
+import { call, connectRsocket, defineService, type RsocketServer } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import { rights } from './account-ways.ts';
+import type { Site } from './site.ts';
+import { defineWay, noBroker, noDevice, noEdge, paddings, tryEach, type Way } from './way.ts';
 
 /** Says whether a call is answered. */
 function mayCall(server: RsocketServer, service: string, method = 'who', input: unknown = {}): Promise<boolean> {

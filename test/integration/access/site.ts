@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { hashSync } from 'bcryptjs';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import type { Role } from '../../../src/cluster/access/options.js';
-import { must } from '../../../src/base/assert.js';
-import { readField } from '../../../src/base/errors.js';
+import type { Role } from '../../../src/cluster/access/options.ts';
+import { must } from '../../../src/base/assert.ts';
+import { readField } from '../../../src/base/errors.ts';
 import {
   type BrokerAuthenticate,
   call,
@@ -24,13 +24,13 @@ import {
   type MqttLogin,
   type NodeOptions,
   type RsocketAccount,
-} from '../../../src/index.js';
-import { createNodeIn } from '../../../src/node/create-node.js';
-import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.js';
-import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
-import { Client, key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { LimitedClock } from './limited-clock.js';
+} from '../../../src/index.ts';
+import { createNodeIn } from '../../../src/node/create-node.ts';
+import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.ts';
+import { resolveNodeOptions } from '../../../src/node/options/node-options.ts';
+import { Client, key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { LimitedClock } from './limited-clock.ts';
 
 /** The text of a file of the test certificates. */
 export function pem(name: string): string {

@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
-import { readField } from '../../../src/base/errors.js';
-import { createNode } from '../../../src/index.js';
-import { key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
+import { readField } from '../../../src/base/errors.ts';
+import { createNode } from '../../../src/index.ts';
+import { key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
 
 describe('a node with a heap of 256 MB and no quotas', function suite() {
   this.timeout(240_000);
@@ -17,7 +17,7 @@ describe('a node with a heap of 256 MB and no quotas', function suite() {
   let folder: string;
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), 'small-heap-'));
-    const execArgv = ['--max-old-space-size=256', '--import', './scripts/typescript.js'];
+    const execArgv = ['--max-old-space-size=256'];
     child = fork('test/fixtures/small-heap-node.ts', [key, join(folder, 'hub')], { execArgv });
     [addresses] = await once(child, 'message');
   });

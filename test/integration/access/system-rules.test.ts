@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { hashSync } from 'bcryptjs';
-import type { Role } from '../../../src/cluster/access/options.js';
-import { readField } from '../../../src/base/errors.js';
-import { checkSourceTopics } from '../../../src/features/edge/source-topics.js';
-import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
-import { type AlarmPage, createMqttBroker, startRules } from '../../../src/index.js';
-import { key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { codeOf, nextDisconnect, nextMessage } from '../real-brokers.js';
-import { joinTimeoutMs } from '../../patient-join.js';
-import { startEdge } from './account-ways.js';
-import { Site } from './site.js';
-import { tryInOrder } from './way.js';
+import type { Role } from '../../../src/cluster/access/options.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { checkSourceTopics } from '../../../src/features/edge/source-topics.ts';
+import { RecordWriter } from '../../../src/io/storage/machine/record-writer.ts';
+import { type AlarmPage, createMqttBroker, startRules } from '../../../src/index.ts';
+import { key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { codeOf, nextDisconnect, nextMessage } from '../real-brokers.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
+import { startEdge } from './account-ways.ts';
+import { Site } from './site.ts';
+import { tryInOrder } from './way.ts';
 
 describe('the rules for every principal', function suite() {
   this.timeout(60_000);

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { SignJWT } from 'jose';
-import { createFetch } from '../../../src/console/access/provider-fetch.js';
-import { pem } from './site.js';
+import { createFetch } from '../../../src/console/access/provider-fetch.ts';
+import { pem } from './site.ts';
 import { Provider, type Adapter, type AdapterPayload, type Configuration } from 'oidc-provider';
 
 const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });

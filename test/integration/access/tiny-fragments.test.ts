@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
-import { type ClusterNode, createConsole, createMqttBroker, createNode, startListener } from '../../../src/index.js';
+import { type ClusterNode, createConsole, createMqttBroker, createNode, startListener } from '../../../src/index.ts';
 
 /** Each port waits longer for a login than the test may take. */
 const ports: Record<string, (node: ClusterNode) => Promise<string>> = {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { createProgram } from '../../../src/cli/commands.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { Client } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { httpCells, rights, toVisitor } from './account-ways.js';
-import type { Site } from './site.js';
-import { defineWay, noEdge, paddings, quotas, tryEach, tryInOrder, type Way } from './way.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { Client } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { httpCells, rights, toVisitor } from './account-ways.ts';
+import type { Site } from './site.ts';
+import { defineWay, noEdge, paddings, quotas, tryEach, tryInOrder, type Way } from './way.ts';
 
 const all = { publish: ['/**'], subscribe: ['/**'], request: ['/**'], call: ['*'], follow: ['*'], manage: ['*'] };
 const names = ['own', 'other'];

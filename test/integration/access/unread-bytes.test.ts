@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { generate } from 'mqtt-packet';
-import { encodeSetup } from '../../../src/cluster/link/machine/setup.js';
-import { must } from '../../../src/base/assert.js';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { silentLogger } from '../../../src/base/logger.js';
+import { encodeSetup } from '../../../src/cluster/link/machine/setup.ts';
+import { must } from '../../../src/base/assert.ts';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
 import {
   call,
   type ClusterNode,
@@ -12,10 +12,10 @@ import {
   createMqttBroker,
   createNode,
   defineService,
-} from '../../../src/index.js';
-import { readHeapLimit } from '../../../src/io/nodejs/read-heap.js';
-import { SlowReader, type UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
-import { eventually } from '../process-fixture.js';
+} from '../../../src/index.ts';
+import { readHeapLimit } from '../../../src/io/nodejs/read-heap.ts';
+import { SlowReader, type UnreadBytes } from '../../../src/io/transport/unread-bytes.ts';
+import { eventually } from '../process-fixture.ts';
 
 /** The address of a port, and what a client says there to get long answers, or the events on `/mqtt/a`. */
 type Way = (node: ClusterNode) => Promise<readonly [address: string, ...packets: (string | Uint8Array)[]]>;

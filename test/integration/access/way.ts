@@ -1,6 +1,6 @@
-import type { Action } from '../../../src/cluster/access/grants.js';
-import { eventually } from '../process-fixture.js';
-import type { Site } from './site.js';
+import type { Action } from '../../../src/cluster/access/grants.ts';
+import { eventually } from '../process-fixture.ts';
+import type { Site } from './site.ts';
 
 /** Tries something that the login allows and something that it does not. Resolves with whether each has worked. */
 export type Probe<Visitor> = (visitor: Visitor, site: Site) => Promise<readonly boolean[]>;

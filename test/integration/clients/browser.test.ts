@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { type } from 'arktype';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { type BrowserClient, type BrowserOptions, connect, defineError } from '../../../src/clients/browser/index.js';
+import { type BrowserClient, type BrowserOptions, connect, defineError } from '../../../src/clients/browser/index.ts';
 import {
   call,
   channel,
@@ -16,11 +16,11 @@ import {
   defineEvent,
   defineService,
   stream,
-} from '../../../src/index.js';
-import { runBlock } from '../../docs/run-block.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { eventually } from '../process-fixture.js';
-import { joinTimeoutMs } from '../../patient-join.js';
+} from '../../../src/index.ts';
+import { runBlock } from '../../docs/run-block.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { eventually } from '../process-fixture.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
 
 const tree = z.object({
   get children() {

@@ -9,11 +9,11 @@ import {
   loadProducts,
   startListener,
   type MqttBrokerOptions,
-} from '../../../src/index.js';
-import { isJetLinksSignature } from '../../../src/features/broker/logins/jetlinks-login.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { largeBirth } from '../../features/devices/protocols/sparkplug-payloads.js';
-import { eventually } from '../process-fixture.js';
+} from '../../../src/index.ts';
+import { isJetLinksSignature } from '../../../src/features/broker/logins/jetlinks-login.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { largeBirth } from '../../features/devices/protocols/sparkplug-payloads.ts';
+import { eventually } from '../process-fixture.ts';
 
 describe('existing devices on a broker', () => {
   const clients: MqttClient[] = [];

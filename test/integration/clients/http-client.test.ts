@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { toErrorRecord } from '../../../src/base/error-record.js';
-import { UnrecoverableError } from '../../../src/features/jobs/api/job-errors.js';
-import { defineJob } from '../../../src/features/jobs/define-job.js';
+import { toErrorRecord } from '../../../src/base/error-record.ts';
+import { UnrecoverableError } from '../../../src/features/jobs/api/job-errors.ts';
+import { defineJob } from '../../../src/features/jobs/define-job.ts';
 import { once } from 'node:events';
-import { type ClientTask, type ClusterClient, createClient } from '../../../src/clients/http/index.js';
-import { type ClusterNode, createConsole, defineError, type NodeConsole } from '../../../src/index.js';
-import { Consoles } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
+import { type ClientTask, type ClusterClient, createClient } from '../../../src/clients/http/index.ts';
+import { type ClusterNode, createConsole, defineError, type NodeConsole } from '../../../src/index.ts';
+import { Consoles } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
 
 describe('scalebus/client', function suite() {
   this.timeout(60_000);

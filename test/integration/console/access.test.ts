@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as z from 'zod';
-import { silentLogger } from '../../../src/base/logger.js';
-import { type AuditEntry, call, ClusterError, defineService } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import { Client, Consoles, key, relayedMembers } from './console-fixture.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { type AuditEntry, call, ClusterError, defineService } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import { Client, Consoles, key, relayedMembers } from './console-fixture.ts';
 
 interface Schema {
   readonly type?: string;

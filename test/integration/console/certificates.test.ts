@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
-import { silentLogger } from '../../../src/base/logger.js';
-import { eventually, rootFolder } from '../process-fixture.js';
-import { Consoles } from './console-fixture.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { eventually, rootFolder } from '../process-fixture.ts';
+import { Consoles } from './console-fixture.ts';
 
 const fixture = (name: string): string => join(rootFolder, 'test/fixtures/tls', `${name}.pem`);
 

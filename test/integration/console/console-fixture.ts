@@ -8,9 +8,9 @@ import {
   createConsole,
   createNode,
   type NodeOptions,
-} from '../../../src/index.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { joinTimeoutMs } from '../../patient-join.js';
+} from '../../../src/index.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
 
 export const key = 'a key for all test accounts';
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { DayColumns } from '../../../src/console/fleet/fleet-day.js';
-import type { FleetFigures } from '../../../src/console/fleet/fleet-figures.js';
-import { createMqttBroker } from '../../../src/index.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { eventually } from '../process-fixture.js';
-import { Consoles, key } from './console-fixture.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { DayColumns } from '../../../src/console/fleet/fleet-day.ts';
+import type { FleetFigures } from '../../../src/console/fleet/fleet-figures.ts';
+import { createMqttBroker } from '../../../src/index.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { eventually } from '../process-fixture.ts';
+import { Consoles, key } from './console-fixture.ts';
 
 const plant = `
 kind: rule

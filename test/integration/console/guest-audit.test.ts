@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createProgram } from '../../../src/cli/commands.js';
-import { type AuditEntry, createMqttBroker } from '../../../src/index.js';
-import { auditOf } from '../../../src/host/node-audit.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { Consoles } from './console-fixture.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { type AuditEntry, createMqttBroker } from '../../../src/index.ts';
+import { auditOf } from '../../../src/host/node-audit.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { Consoles } from './console-fixture.ts';
 
 describe('the audit log and the command line', function audit() {
   this.timeout(120_000);

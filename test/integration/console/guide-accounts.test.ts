@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
-import { createProgram } from '../../../src/cli/commands.js';
-import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { eventually } from '../process-fixture.js';
-import { type Client, Consoles } from './console-fixture.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { type ClusterNode, createMqttBroker } from '../../../src/index.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { eventually } from '../process-fixture.ts';
+import { type Client, Consoles } from './console-fixture.ts';
 
 describe('the accounts of the guides for operators', function suite() {
   this.timeout(120_000);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { WebSocket } from 'ws';
-import { connect } from '../../../src/clients/browser/connect.js';
-import { Caller } from '../../../src/node/logins/caller.js';
-import type { ClusterNode, ConsoleOptions } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import { Client, Consoles, key } from './console-fixture.js';
+import { connect } from '../../../src/clients/browser/connect.ts';
+import { Caller } from '../../../src/node/logins/caller.ts';
+import type { ClusterNode, ConsoleOptions } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import { Client, Consoles, key } from './console-fixture.ts';
 
 const rights = { key, publish: ['/**'], subscribe: ['/**'] };
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { mock } from 'node:test';
-import { findLogin, saveLogin } from '../../../src/cli/login/saved-login.js';
-import { bytesToBase64 } from '../../../src/base/base64.js';
-import type { ClusterNode } from '../../../src/index.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { eventually } from '../process-fixture.js';
-import { Client, Consoles, key } from './console-fixture.js';
+import { findLogin, saveLogin } from '../../../src/cli/login/saved-login.ts';
+import { bytesToBase64 } from '../../../src/base/base64.ts';
+import type { ClusterNode } from '../../../src/index.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { eventually } from '../process-fixture.ts';
+import { Client, Consoles, key } from './console-fixture.ts';
 
 describe('the limits of tokens and of commands with a login', function suite() {
   this.timeout(120_000);

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { createProgram } from '../../../src/cli/commands.js';
-import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { type ClusterNode, createMqttBroker } from '../../../src/index.ts';
 import mqtt from 'mqtt';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { eventually, Programs } from '../process-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { Client, Consoles, key } from './console-fixture.js';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { eventually, Programs } from '../process-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { Client, Consoles, key } from './console-fixture.ts';
 
 const clusterKey = 'the key that only nodes have';
 const password = 'a ${long} password';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import mqtt from 'mqtt';
-import { call, type ClusterNode, createMqttBroker, defineService } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import { type Client, Consoles, key, relayedMembers } from './console-fixture.js';
-import { loadProducts } from '../../../src/features/devices/products/load-products.js';
+import { call, type ClusterNode, createMqttBroker, defineService } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import { type Client, Consoles, key, relayedMembers } from './console-fixture.ts';
+import { loadProducts } from '../../../src/features/devices/products/load-products.ts';
 
 interface Operation {
   readonly responses: { readonly 200: { readonly content: Record<string, { readonly schema: object }> } };

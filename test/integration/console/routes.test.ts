@@ -6,11 +6,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import mqtt from 'mqtt';
-import type { Receivers } from '../../../src/node/summary/explain-receivers.js';
-import type { Rows } from '../../../src/host/operations/paging.js';
-import { createConsole, createMqttBroker } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import { Consoles, key } from './console-fixture.js';
+import type { Receivers } from '../../../src/node/summary/explain-receivers.ts';
+import type { Rows } from '../../../src/host/operations/paging.ts';
+import { createConsole, createMqttBroker } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import { Consoles, key } from './console-fixture.ts';
 
 describe('the HTTP API of the console', function routes() {
   this.timeout(60_000);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { readField } from '../../../src/base/errors.js';
-import { createClient } from '../../../src/clients/http/index.js';
-import { call, type ClusterNode, defineService } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import { Consoles } from './console-fixture.js';
+import { readField } from '../../../src/base/errors.ts';
+import { createClient } from '../../../src/clients/http/index.ts';
+import { call, type ClusterNode, defineService } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import { Consoles } from './console-fixture.ts';
 
 const shop = defineService('shop', { version: '1.0.0', methods: { buy: call<boolean, string>() } });
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { createProgram } from '../../../src/cli/commands.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { RealBrokers } from '../real-brokers.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 const commands = readNamedBlock('docs/guide/wanted-state.md', 'commands');
 

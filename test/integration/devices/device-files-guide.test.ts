@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { createProgram } from '../../../src/cli/commands.js';
-import { dryRunImport } from '../../../src/features/devices/commands/import-devices.js';
-import type { CommandRuntime } from '../../../src/host/commands/command.js';
-import { type ClusterNode, loadProducts } from '../../../src/index.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { collect } from '../../features/devices/directory/fleet-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { dryRunImport } from '../../../src/features/devices/commands/import-devices.ts';
+import type { CommandRuntime } from '../../../src/host/commands/command.ts';
+import { type ClusterNode, loadProducts } from '../../../src/index.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { collect } from '../../features/devices/directory/fleet-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/device-state.md', name);
 const [csv, dryRun, plan] = [readBlock('csv-with-settings'), readBlock('dry-run'), readBlock('plan')];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { createProgram } from '../../../src/cli/commands.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { eventually } from '../process-fixture.js';
-import { codeOf, nextDisconnect, nextMessage, RealBrokers } from '../real-brokers.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { eventually } from '../process-fixture.ts';
+import { codeOf, nextDisconnect, nextMessage, RealBrokers } from '../real-brokers.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/device-state.md', name);
 const [file, directory, commands] = [readBlock('csv'), readBlock('directory'), readBlock('commands')];

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { freePort } from '../../../bench/harness/ports.js';
-import { createNode } from '../../../src/index.js';
-import { replyTo } from '../../features/devices/network/listeners/site.js';
-import { eventually, Programs } from '../process-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
-import { joinTimeoutMs } from '../../patient-join.js';
+import { freePort } from '../../../bench/harness/ports.ts';
+import { createNode } from '../../../src/index.ts';
+import { replyTo } from '../../features/devices/network/listeners/site.ts';
+import { eventually, Programs } from '../process-fixture.ts';
+import { RealBrokers } from '../real-brokers.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
 
 describe('connectionless listeners in two processes', function suite() {
   this.timeout(240_000);

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { createProgram } from '../../../src/cli/commands.js';
-import { textToBytes } from '../../../src/base/text.js';
-import { productsOf } from '../../../src/features/devices/api/node-products.js';
-import { loadProducts } from '../../../src/index.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { pem } from '../access/site.js';
-import { eventually } from '../process-fixture.js';
-import { codeOf, nextMessage, RealBrokers } from '../real-brokers.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import { productsOf } from '../../../src/features/devices/api/node-products.ts';
+import { loadProducts } from '../../../src/index.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { pem } from '../access/site.ts';
+import { eventually } from '../process-fixture.ts';
+import { codeOf, nextMessage, RealBrokers } from '../real-brokers.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/provisioning.md', name);
 const commands = readBlock('rotate');

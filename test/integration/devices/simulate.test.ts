@@ -6,24 +6,24 @@ import { readFileSync, statSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { createProgram } from '../../../src/cli/commands.js';
-import { read } from '../../../src/config/read.js';
-import { readField } from '../../../src/base/errors.js';
-import { simulationFlags } from '../../../src/features/devices/simulated/options.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { read } from '../../../src/config/read.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { simulationFlags } from '../../../src/features/devices/simulated/options.ts';
 import {
   createMqttBroker,
   type DeviceSimulation,
   loadProducts,
   simulateDevices,
   type SimulationOptions,
-} from '../../../src/index.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { lineToPattern } from '../../docs/run-snippets.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { pem } from '../access/site.js';
-import { builtCommand, builtEntryUrl } from '../built-package.js';
-import { eventually } from '../process-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
+} from '../../../src/index.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { lineToPattern } from '../../docs/run-snippets.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { pem } from '../access/site.ts';
+import { builtCommand, builtEntryUrl } from '../built-package.ts';
+import { eventually } from '../process-fixture.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/simulate.md', name);
 const [model, typed, printed] = [readBlock('product'), readBlock('run'), readBlock('summary')];

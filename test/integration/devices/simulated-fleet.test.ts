@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { type SimulatedEvent, simulateDevices } from '../../../src/index.js';
-import { eventually } from '../process-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
+import { type SimulatedEvent, simulateDevices } from '../../../src/index.ts';
+import { eventually } from '../process-fixture.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 const productSecret = 'from-the-factory-2030';
 const product = { name: 'lamp', properties: { level: { type: 'integer', min: 0, max: 100, write: true } } } as const;

@@ -3,9 +3,9 @@ import { createServer } from 'node:http';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { buildTimeoutMs } from '../built-package.js';
-import { eventually, Programs } from '../process-fixture.js';
-import { GuideReader, untilPrinted } from './guide-reader.js';
+import { buildTimeoutMs } from '../built-package.ts';
+import { eventually, Programs } from '../process-fixture.ts';
+import { GuideReader, untilPrinted } from './guide-reader.ts';
 
 describe('the commands of the guide to streams', function guide() {
   this.timeout(buildTimeoutMs);

@@ -3,14 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { freePort } from '../../../bench/harness/ports.js';
-import { createProgram } from '../../../src/cli/commands.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { joinTimeoutMs } from '../../patient-join.js';
-import { builtCommand } from '../built-package.js';
-import { Program } from '../process-fixture.js';
+import { freePort } from '../../../bench/harness/ports.ts';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
+import { builtCommand } from '../built-package.ts';
+import { Program } from '../process-fixture.ts';
 
 /** The ports that the guides name. */
 const guidePort = /\b(?:188[3-5]|7002|770[0-4]|7780|7800|8083)\b/g;

@@ -4,12 +4,12 @@ import { copyFileSync, cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { WebSocket } from 'ws';
-import { readField } from '../../../src/base/errors.js';
-import { packageVersion } from '../../../src/base/version.js';
-import { joinTimeoutMs } from '../../patient-join.js';
-import { buildTimeoutMs, builtCommand, builtEntryUrl } from '../built-package.js';
-import { eventually, rootFolder } from '../process-fixture.js';
-import { GuideReader, type Job, untilPrinted } from './guide-reader.js';
+import { readField } from '../../../src/base/errors.ts';
+import { packageVersion } from '../../../src/base/version.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
+import { buildTimeoutMs, builtCommand, builtEntryUrl } from '../built-package.ts';
+import { eventually, rootFolder } from '../process-fixture.ts';
+import { GuideReader, type Job, untilPrinted } from './guide-reader.ts';
 
 const key = 'the key of this cluster';
 

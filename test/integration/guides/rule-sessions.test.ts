@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { buildTimeoutMs } from '../built-package.js';
-import { GuideReader, untilPrinted } from './guide-reader.js';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { buildTimeoutMs } from '../built-package.ts';
+import { GuideReader, untilPrinted } from './guide-reader.ts';
 
 const report = (product: string, id: string, properties: object): string =>
   `scalebus pub /device/${product}/${id}/message/property/report '${JSON.stringify({ properties })}'`;

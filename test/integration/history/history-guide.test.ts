@@ -3,13 +3,13 @@ import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from '
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import { WebSocket } from 'ws';
-import { connect } from '../../../src/clients/browser/index.js';
-import { createProgram } from '../../../src/cli/commands.js';
-import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { type Client, Consoles, key } from '../console/console-fixture.js';
-import { eventually } from '../process-fixture.js';
+import { connect } from '../../../src/clients/browser/index.ts';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { type ClusterNode, createMqttBroker } from '../../../src/index.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { type Client, Consoles, key } from '../console/console-fixture.ts';
+import { eventually } from '../process-fixture.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/history.md', name);
 

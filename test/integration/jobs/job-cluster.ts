@@ -1,13 +1,13 @@
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../../bench/harness/ports.js';
-import { quote } from '../../../scripts/gates/run-command.js';
-import { type ClusterNode, createNode } from '../../../src/index.js';
-import { joinTimeoutMs } from '../../patient-join.js';
-import { compileProgram, createModuleFolder } from '../built-package.js';
-import { drawLabel, Program } from '../process-fixture.js';
-import type { JobNodeOrder } from './job-node.js';
-import type { Attempt, Loss } from './repeat-checker.js';
+import { freePorts } from '../../../bench/harness/ports.ts';
+import { quote } from '../../../scripts/gates/run-command.ts';
+import { type ClusterNode, createNode } from '../../../src/index.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
+import { compileProgram, createModuleFolder } from '../built-package.ts';
+import { drawLabel, Program } from '../process-fixture.ts';
+import type { JobNodeOrder } from './job-node.ts';
+import type { Attempt, Loss } from './repeat-checker.ts';
 
 export const servers: readonly string[] = ['a', 'b', 'c'];
 export const workers: readonly string[] = ['worker-1', 'worker-2'];

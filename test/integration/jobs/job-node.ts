@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { openSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createConsole, createNode, type JobOptions, type NodeOptions } from '../../../src/index.js';
-import type { Attempt, Loss } from './repeat-checker.js';
+import { createConsole, createNode, type JobOptions, type NodeOptions } from '../../../src/index.ts';
+import type { Attempt, Loss } from './repeat-checker.ts';
 
 /** What the process is started with. */
 export interface JobNodeOrder {

@@ -1,12 +1,12 @@
 /** `JOB_RUNS` sets another number of runs. */
 import assert from 'node:assert/strict';
-import { retry as retryCall } from '../../../src/base/time/retry.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import type { ClusterNode, JobStatus } from '../../../src/index.js';
-import { skipWithout } from '../../servers/needs.js';
-import { eventually } from '../process-fixture.js';
-import { concurrency, JobCluster, type Language, retry, servers, stepMs, workers } from './job-cluster.js';
-import { checkRepeats } from './repeat-checker.js';
+import { retry as retryCall } from '../../../src/base/time/retry.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import type { ClusterNode, JobStatus } from '../../../src/index.ts';
+import { skipWithout } from '../../servers/needs.ts';
+import { eventually } from '../process-fixture.ts';
+import { concurrency, JobCluster, type Language, retry, servers, stepMs, workers } from './job-cluster.ts';
+import { checkRepeats } from './repeat-checker.ts';
 
 const runCount = Number(process.env['JOB_RUNS'] ?? 100_000);
 const started = Array.from({ length: runCount }, (_, number) => `mail-${number}`);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Attempt, checkRepeats, type RunHistory } from './repeat-checker.js';
+import { type Attempt, checkRepeats, type RunHistory } from './repeat-checker.ts';
 
 function attempt(number: number, more: Partial<Attempt> = {}): Attempt {
   return {

@@ -1,4 +1,4 @@
-import type { JobStatus } from '../../../src/index.js';
+import type { JobStatus } from '../../../src/index.ts';
 
 /** A call of a handler, which returns its token unless it throws. */
 export interface Attempt {

@@ -19,11 +19,11 @@ import {
   stream,
   type ServiceClient,
   type RsocketServer,
-} from '../../../src/index.js';
-import { drawLabel } from '../process-fixture.js';
-import { realWaiter } from './link-waiter.js';
-import { freePort } from '../../../bench/harness/ports.js';
-import { askNew, classOf, connectNew, connectOld, items, single } from './foreign-peers.js';
+} from '../../../src/index.ts';
+import { drawLabel } from '../process-fixture.ts';
+import { realWaiter } from './link-waiter.ts';
+import { freePort } from '../../../bench/harness/ports.ts';
+import { askNew, classOf, connectNew, connectOld, items, single } from './foreign-peers.ts';
 
 interface Reading {
   readonly celsius: number;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from 'scalebus';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['n0', 'n1', 'n2', 'n3', 'n4', 'n5'];
 

@@ -1,10 +1,10 @@
-import type { Address } from '../../../src/base/address.js';
-import type { Connections } from '../../../src/io/transport/connections.js';
-import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';
-import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
-import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { type LinkNode, makeNode } from '../../cluster/link/link-world.js';
+import type { Address } from '../../../src/base/address.ts';
+import type { Connections } from '../../../src/io/transport/connections.ts';
+import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.ts';
+import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.ts';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { type LinkNode, makeNode } from '../../cluster/link/link-world.ts';
 
 /** A node's links on a TCP port of loopback. */
 export interface StartedNode {

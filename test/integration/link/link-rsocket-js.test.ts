@@ -1,12 +1,12 @@
 /** The engine rsocket-js as one side of a link, and as both. */
-import { addressToText } from '../../../src/base/address.js';
-import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
-import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.js';
-import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.js';
-import { checkLinks } from '../../../src/testing/conformance/links.js';
-import { introduce } from '../../cluster/link/link-world.js';
-import { startNode } from './link-node.js';
-import { realWaiter } from './link-waiter.js';
+import { addressToText } from '../../../src/base/address.ts';
+import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.ts';
+import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.ts';
+import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.ts';
+import { checkLinks } from '../../../src/testing/conformance/links.ts';
+import { introduce } from '../../cluster/link/link-world.ts';
+import { startNode } from './link-node.ts';
+import { realWaiter } from './link-waiter.ts';
 
 const noFragments = 'it sends nothing in fragments';
 

@@ -4,25 +4,25 @@ import { mkdtempSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addressToText } from '../../../src/base/address.js';
+import { addressToText } from '../../../src/base/address.ts';
 import {
   type LinksFixture,
   patternedBytes,
   RecordingSink,
   createRequest,
-} from '../../../src/testing/conformance/link-pair.js';
-import { TlsConnections } from '../../../src/io/transport/tls-connections.js';
-import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';
-import { relayCapability } from '../../../src/cluster/link/relay.js';
-import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.js';
-import type { Link } from '../../../src/cluster/link/api.js';
-import { RsocketLink } from '../../../src/cluster/link/rsocket-link.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { checkLinks } from '../../../src/testing/conformance/links.js';
-import { introduce } from '../../cluster/link/link-world.js';
-import { type NodeChoice, startNode } from './link-node.js';
-import { tlsFile } from '../transport-fixture.js';
-import { realWaiter } from './link-waiter.js';
+} from '../../../src/testing/conformance/link-pair.ts';
+import { TlsConnections } from '../../../src/io/transport/tls-connections.ts';
+import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.ts';
+import { relayCapability } from '../../../src/cluster/link/relay.ts';
+import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.ts';
+import type { Link } from '../../../src/cluster/link/api.ts';
+import { RsocketLink } from '../../../src/cluster/link/rsocket-link.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { checkLinks } from '../../../src/testing/conformance/links.ts';
+import { introduce } from '../../cluster/link/link-world.ts';
+import { type NodeChoice, startNode } from './link-node.ts';
+import { tlsFile } from '../transport-fixture.ts';
+import { realWaiter } from './link-waiter.ts';
 
 describe('links over TCP', () => {
   checkLinks({ describe, it }, 'our engine over TCP', () => pair(() => ({})));

@@ -1,4 +1,4 @@
-import type { Waiter } from '../../../src/testing/conformance/suite.js';
+import type { Waiter } from '../../../src/testing/conformance/suite.ts';
 
 /** Waits in real time: checks in each turn of the event loop. */
 export function realWaiter(patienceMs = 15_000): Waiter {

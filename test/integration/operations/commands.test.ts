@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createProgram } from '../../../src/cli/commands.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { eventually } from '../process-fixture.js';
-import { nextDisconnect, RealBrokers } from '../real-brokers.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { eventually } from '../process-fixture.ts';
+import { nextDisconnect, RealBrokers } from '../real-brokers.ts';
 
 async function scalebus(words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
   const terminal = new KeptTerminal();

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { toWallMs } from '../../../src/base/clock.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { connectGuest, createNode } from '../../../src/index.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.js';
-import { judgeMachine } from '../../../src/host/operations-service/machine-checks.js';
-import { checkAdvertised, checkSeeds } from '../../../src/features/operations/network-checks.js';
-import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
-import type { Datagrams } from '../../../src/io/transport/datagrams.js';
-import { UdpDatagrams } from '../../../src/io/transport/udp-datagrams.js';
+import { toWallMs } from '../../../src/base/clock.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { connectGuest, createNode } from '../../../src/index.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.ts';
+import { judgeMachine } from '../../../src/host/operations-service/machine-checks.ts';
+import { checkAdvertised, checkSeeds } from '../../../src/features/operations/network-checks.ts';
+import { resolveNodeOptions } from '../../../src/node/options/node-options.ts';
+import type { Datagrams } from '../../../src/io/transport/datagrams.ts';
+import { UdpDatagrams } from '../../../src/io/transport/udp-datagrams.ts';
 
 describe('the doctor', () => {
   it('warns of each weak point of a machine, and of nothing else', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { connect } from 'node:net';
-import { freePort } from '../../../bench/harness/ports.js';
-import { skipWithout } from '../../servers/needs.js';
-import { Programs } from '../process-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
+import { freePort } from '../../../bench/harness/ports.ts';
+import { skipWithout } from '../../servers/needs.ts';
+import { Programs } from '../process-fixture.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 /** A CONNECT of MQTT 3.1.1 without a client id. */
 const login = Uint8Array.of(16, 12, 0, 4, 77, 81, 84, 84, 4, 2, 0, 0, 0, 0);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort } from '../../../bench/harness/ports.js';
-import { createProgram } from '../../../src/cli/commands.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { eventually, Programs } from '../process-fixture.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { RealBrokers } from '../real-brokers.js';
+import { freePort } from '../../../bench/harness/ports.ts';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { eventually, Programs } from '../process-fixture.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 describe('several processes', function processes() {
   this.timeout(240_000);

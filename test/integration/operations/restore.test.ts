@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, readFileSync, rmSync } from 'node:fs';
-import { createProgram } from '../../../src/cli/commands.js';
-import { resolveNodeConfig } from '../../../src/cli/node-config.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { ClusterNode, NodeOptions } from '../../../src/index.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { resolveNodeConfig } from '../../../src/cli/node-config.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { ClusterNode, NodeOptions } from '../../../src/index.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 async function scalebus(...words: readonly string[]): Promise<string> {
   const terminal = new KeptTerminal();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createProgram } from '../../../src/cli/commands.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { Programs } from '../process-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
+import { Programs } from '../process-fixture.ts';
+import { RealBrokers } from '../real-brokers.ts';
 
 const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];
 

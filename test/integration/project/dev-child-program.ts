@@ -1,6 +1,6 @@
 /** Stands in for a node of `scalebus dev`, in the way that its argument names. */
-import { createProcessTerminal } from '../../../src/cli/process-terminal.js';
-import { killAfterDevExits } from '../../../src/cli/project/dev-child.js';
+import { createProcessTerminal } from '../../../src/cli/process-terminal.ts';
+import { killAfterDevExits } from '../../../src/cli/project/dev-child.ts';
 
 if (process.argv[2] === 'blocked') {
   killAfterDevExits(0);

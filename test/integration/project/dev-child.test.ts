@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { devChildVariable } from '../../../src/cli/project/dev-child.js';
-import { typescriptFlags } from '../process-fixture.js';
+import { devChildVariable } from '../../../src/cli/project/dev-child.ts';
 
 describe('a process that scalebus dev has started', () => {
   let child: ChildProcess;
   const start = (way: string, devPid: number): void => {
     child = fork(new URL('dev-child-program.ts', import.meta.url), [way], {
-      execArgv: [...typescriptFlags],
+      execArgv: [],
       env: { ...process.env, [devChildVariable]: String(devPid) },
     });
   };

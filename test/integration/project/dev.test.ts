@@ -5,10 +5,10 @@ import { once } from 'node:events';
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { initProject } from '../../../src/cli/project/init-project.js';
-import { buildTimeoutMs, builtCommand, createModuleFolder } from '../built-package.js';
-import { eventually, Program } from '../process-fixture.js';
-import { OwnPorts } from './own-ports.js';
+import { initProject } from '../../../src/cli/project/init-project.ts';
+import { buildTimeoutMs, builtCommand, createModuleFolder } from '../built-package.ts';
+import { eventually, Program } from '../process-fixture.ts';
+import { OwnPorts } from './own-ports.ts';
 
 describe('scalebus dev', function dev() {
   this.timeout(buildTimeoutMs);

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
-import { initProject } from '../../../src/cli/project/init-project.js';
-import { buildTimeoutMs, builtCommand, createModuleFolder } from '../built-package.js';
-import { eventually, Program } from '../process-fixture.js';
-import { OwnPorts } from './own-ports.js';
+import { initProject } from '../../../src/cli/project/init-project.ts';
+import { buildTimeoutMs, builtCommand, createModuleFolder } from '../built-package.ts';
+import { eventually, Program } from '../process-fixture.ts';
+import { OwnPorts } from './own-ports.ts';
 
 describe('the node of scalebus init', function killedNode() {
   this.timeout(buildTimeoutMs);

@@ -1,5 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { freePort } from '../../../bench/harness/ports.js';
+import { freePort } from '../../../bench/harness/ports.ts';
 
 /** Free ports in place of those that an example names, so that a test reaches only what it has started. */
 export class OwnPorts {

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
-import { jsonCodec } from '../../../src/io/codec/json-codec.js';
-import { layerCodec } from '../../../src/io/codec/layered-codec.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
-import { ByteWriter } from '../../../src/base/bytes.js';
-import { findDataError } from '../../../src/base/data.js';
-import type { ClusterError } from '../../../src/base/errors.js';
-import type { Codec } from '../../../src/io/codec/api.js';
-import { checkCodec, checkLaneCodec } from '../../../src/testing/conformance/codec.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { jsonCodec } from '../../../src/io/codec/json-codec.ts';
+import { layerCodec } from '../../../src/io/codec/layered-codec.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.ts';
+import { ByteWriter } from '../../../src/base/bytes.ts';
+import { findDataError } from '../../../src/base/data.ts';
+import type { ClusterError } from '../../../src/base/errors.ts';
+import type { Codec } from '../../../src/io/codec/api.ts';
+import { checkCodec, checkLaneCodec } from '../../../src/testing/conformance/codec.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 const runner = { describe, it };
 

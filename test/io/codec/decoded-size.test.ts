@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
 
 const many = (count: number, make: (at: number) => unknown): unknown[] =>
   Array.from({ length: count }, (_, at) => make(at));

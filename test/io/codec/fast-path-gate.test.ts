@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { FastPathGate } from '../../../src/io/codec/fast-path-gate.js';
+import { FastPathGate } from '../../../src/io/codec/fast-path-gate.ts';
 
 describe('a fast path', () => {
   const worthAmong = (tries: FastPathGate, count: number): number => {

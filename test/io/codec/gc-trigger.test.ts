@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { GCProfiler, getHeapStatistics } from 'node:v8';
-import { createRawCodec, decodeData } from '../../../src/cluster/rpc/raw-codec.js';
-import { PayloadView } from '../../../src/base/payload-view.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { createRawCodec, decodeData } from '../../../src/cluster/rpc/raw-codec.ts';
+import { PayloadView } from '../../../src/base/payload-view.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
 
 const length = 16_384;
 const count = 2000;

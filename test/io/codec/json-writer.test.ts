@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { findShortJson, stringifyInSlices, toJsonInSlices } from '../../../src/io/codec/json-writer.js';
-import { toJson } from '../../../src/base/plain-json.js';
-import { bytesToText } from '../../../src/base/text.js';
-import { finishNow } from '../../../src/base/time/slices.js';
+import { findShortJson, stringifyInSlices, toJsonInSlices } from '../../../src/io/codec/json-writer.ts';
+import { toJson } from '../../../src/base/plain-json.ts';
+import { bytesToText } from '../../../src/base/text.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
 
 const many = <Item>(length: number, make: (at: number) => Item): Item[] => Array.from({ length }, (_, at) => make(at));
 const leaves: readonly unknown[] = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { ByteWriter, retainedBytesMax } from '../../../src/base/bytes.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { collectGarbage } from '../../collect-garbage.js';
+import { ByteWriter, retainedBytesMax } from '../../../src/base/bytes.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { collectGarbage } from '../../collect-garbage.ts';
 
 const codec = createMsgpackCodec();
 const text = 'x'.repeat(retainedBytesMax + 1);

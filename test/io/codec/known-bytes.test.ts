@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { must } from '../../../src/base/assert.js';
-import { ByteWriter } from '../../../src/base/bytes.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { packKnown, rememberBytes } from '../../../src/io/codec/known-bytes.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { packInSlices } from '../../../src/io/codec/sliced-writer.js';
-import { ValueSnapshot } from '../../../src/io/codec/value-snapshot.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { must } from '../../../src/base/assert.ts';
+import { ByteWriter } from '../../../src/base/bytes.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { packKnown, rememberBytes } from '../../../src/io/codec/known-bytes.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { packInSlices } from '../../../src/io/codec/sliced-writer.ts';
+import { ValueSnapshot } from '../../../src/io/codec/value-snapshot.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 const codec = createMsgpackCodec();
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { findRandom, SeededRandom } from '../../../src/base/random.js';
+import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { findRandom, SeededRandom } from '../../../src/base/random.ts';
 
 const codec = createMsgpackCodec();
 const leaves = [

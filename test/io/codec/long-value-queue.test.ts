@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { PayloadView } from '../../../src/base/payload-view.js';
-import { isLongInput, LongValueQueue, toQueueDecoder } from '../../../src/io/codec/long-value-queue.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { PayloadView } from '../../../src/base/payload-view.ts';
+import { isLongInput, LongValueQueue, toQueueDecoder } from '../../../src/io/codec/long-value-queue.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const codec = createMsgpackCodec();
 const long = Array.from({ length: 40_000 }, (_, at) => at + 0.5);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readField } from '../../../src/base/errors.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { MsgpackCursor } from '../../../src/io/codec/msgpack-cursor.js';
-import { plainByte } from '../../../src/io/codec/msgpack-forms.js';
-import { MsgpackScanner, plainMode } from '../../../src/io/codec/msgpack-scan.js';
-import { fuzzRuns, mutated } from '../../fuzz-runs.js';
+import { readField } from '../../../src/base/errors.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { MsgpackCursor } from '../../../src/io/codec/msgpack-cursor.ts';
+import { plainByte } from '../../../src/io/codec/msgpack-forms.ts';
+import { MsgpackScanner, plainMode } from '../../../src/io/codec/msgpack-scan.ts';
+import { fuzzRuns, mutated } from '../../fuzz-runs.ts';
 
 const codec = createMsgpackCodec();
 const key = fc.string().filter((name) => name !== '__proto__');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { Packr } from 'msgpackr';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { ByteWriter } from '../../../src/base/bytes.js';
-import type { ClusterError } from '../../../src/base/errors.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { ByteWriter } from '../../../src/base/bytes.ts';
+import type { ClusterError } from '../../../src/base/errors.ts';
 
 const codec = createMsgpackCodec();
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { Packr } from 'msgpackr';
-import { commonOptions } from '../../../src/io/codec/msgpack-forms.js';
-import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.js';
-import { notRead, RecordReader } from '../../../src/io/codec/record-reader.js';
-import { dataDepthMax } from '../../../src/base/data.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { commonOptions } from '../../../src/io/codec/msgpack-forms.ts';
+import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.ts';
+import { notRead, RecordReader } from '../../../src/io/codec/record-reader.ts';
+import { dataDepthMax } from '../../../src/base/data.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 describe('record reader', () => {
   it('reads what msgpackr wrote, with and without generated code', () => {

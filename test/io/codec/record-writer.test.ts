@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { Packr } from 'msgpackr';
-import { commonOptions, sharedByte } from '../../../src/io/codec/msgpack-forms.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.js';
-import { RecordWriter } from '../../../src/io/codec/record-writer.js';
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
-import { dataDepthMax } from '../../../src/base/data.js';
+import { commonOptions, sharedByte } from '../../../src/io/codec/msgpack-forms.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.ts';
+import { RecordWriter } from '../../../src/io/codec/record-writer.ts';
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts';
+import { dataDepthMax } from '../../../src/base/data.ts';
 
 describe('record writer', () => {
   it('writes values that the scanner accepts and msgpackr reads @slow', async () => {

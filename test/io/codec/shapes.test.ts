@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { createMsgpackCodec, type MsgpackOptions, shapesCapability } from '../../../src/io/codec/msgpack-codec.js';
+import { createMsgpackCodec, type MsgpackOptions, shapesCapability } from '../../../src/io/codec/msgpack-codec.ts';
 import {
   describeShape,
   joinShapes,
@@ -8,12 +8,12 @@ import {
   shapesMax,
   shapeToBytes,
   signatureOf,
-} from '../../../src/io/codec/shape.js';
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { SeededRandom } from '../../../src/base/random.js';
-import type { LaneDecoder, LaneEncoder } from '../../../src/io/codec/api.js';
-import { checkLaneCodec } from '../../../src/testing/conformance/codec.js';
+} from '../../../src/io/codec/shape.ts';
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import type { LaneDecoder, LaneEncoder } from '../../../src/io/codec/api.ts';
+import { checkLaneCodec } from '../../../src/testing/conformance/codec.ts';
 
 const runner = { describe, it };
 

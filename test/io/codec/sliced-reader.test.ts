@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readField } from '../../../src/base/errors.js';
-import { must } from '../../../src/base/assert.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { findDecodedSize } from '../../../src/io/codec/sliced-reader.js';
+import { readField } from '../../../src/base/errors.ts';
+import { must } from '../../../src/base/assert.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { findDecodedSize } from '../../../src/io/codec/sliced-reader.ts';
 
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 150) };
 const many = <Item>(length: number, make: (at: number) => Item): Item[] => Array.from({ length }, (_, at) => make(at));

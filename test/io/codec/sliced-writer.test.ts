@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { must } from '../../../src/base/assert.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import type { Codec } from '../../../src/io/codec/api.js';
-import { foreignJsonCodec } from '../../../src/io/codec/json-codec.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
-import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { must } from '../../../src/base/assert.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import type { Codec } from '../../../src/io/codec/api.ts';
+import { foreignJsonCodec } from '../../../src/io/codec/json-codec.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.ts';
+import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 const codec = createMsgpackCodec();
 const many = <Item>(length: number, make: (at: number) => Item): Item[] => Array.from({ length }, (_, at) => make(at));

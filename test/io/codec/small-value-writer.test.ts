@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { SmallValueWriter } from '../../../src/io/codec/small-value-writer.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { SmallValueWriter } from '../../../src/io/codec/small-value-writer.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 const codec = createMsgpackCodec();
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { textToBytes } from '../../../src/base/text.js';
-import { finishNow, type Sliced } from '../../../src/base/time/slices.js';
-import { toJsonBytesInSlices } from '../../../src/io/codec/json-writer.js';
-import { joinInSlices, textToBytesInSlices } from '../../../src/io/codec/utf8-builder.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { finishNow, type Sliced } from '../../../src/base/time/slices.ts';
+import { toJsonBytesInSlices } from '../../../src/io/codec/json-writer.ts';
+import { joinInSlices, textToBytesInSlices } from '../../../src/io/codec/utf8-builder.ts';
 
 describe('the UTF-8 of a long string', () => {
   afterEach(() => mock.restoreAll());

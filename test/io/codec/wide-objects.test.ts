@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { ByteWriter } from '../../../src/base/bytes.js';
-import { must } from '../../../src/base/assert.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { plainByte, sharedByte } from '../../../src/io/codec/msgpack-forms.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import { findShortJson, toJsonInSlices } from '../../../src/io/codec/json-writer.js';
-import { packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
-import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
+import { ByteWriter } from '../../../src/base/bytes.ts';
+import { must } from '../../../src/base/assert.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { plainByte, sharedByte } from '../../../src/io/codec/msgpack-forms.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import { findShortJson, toJsonInSlices } from '../../../src/io/codec/json-writer.ts';
+import { packPlainInSlices } from '../../../src/io/codec/sliced-writer.ts';
+import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.ts';
 
 const codec = createMsgpackCodec();
 const toWide = (length: number): object => Object.fromEntries(Array.from({ length }, (_, at) => [at, 1]));

@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
-import { TurnBudget } from '../../../src/base/time/turn-budget.js';
-import { HttpClient, type HttpRequest, urlToRequest } from '../../../src/io/http-client/http-client.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import { TurnBudget } from '../../../src/base/time/turn-budget.ts';
+import { HttpClient, type HttpRequest, urlToRequest } from '../../../src/io/http-client/http-client.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
 
 describe('the HTTP client', () => {
   const client = new HttpClient({ responseBytesMax: 1000 });

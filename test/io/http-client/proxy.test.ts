@@ -7,13 +7,13 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { secrecyAt } from '../../../src/config/secret-paths.js';
-import { TurnBudget } from '../../../src/base/time/turn-budget.js';
-import { bridgeResource } from '../../../src/features/bridges/options.js';
-import { findProxy, urlToProxy } from '../../../src/io/http-client/find-proxy.js';
-import { HttpClient, urlToRequest } from '../../../src/io/http-client/http-client.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { EndRig, readTls, tlsFiles } from '../../features/bridges/connectors/connector-rig.js';
+import { secrecyAt } from '../../../src/config/secret-paths.ts';
+import { TurnBudget } from '../../../src/base/time/turn-budget.ts';
+import { bridgeResource } from '../../../src/features/bridges/options.ts';
+import { findProxy, urlToProxy } from '../../../src/io/http-client/find-proxy.ts';
+import { HttpClient, urlToRequest } from '../../../src/io/http-client/http-client.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { EndRig, readTls, tlsFiles } from '../../features/bridges/connectors/connector-rig.ts';
 
 describe('the choice of a proxy', () => {
   const variables = { NODE_USE_ENV_PROXY: '1', HTTP_PROXY: 'plain:3128', https_proxy: 'https://secure' };

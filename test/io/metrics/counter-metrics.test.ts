@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { CounterMetrics, counterMetricsPeriodMs } from '../../../src/io/metrics/counter-metrics.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { CounterMetrics, counterMetricsPeriodMs } from '../../../src/io/metrics/counter-metrics.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('counters of a module in the metrics', () => {
   it('are updated within half a second, and a final time on stop', () => {

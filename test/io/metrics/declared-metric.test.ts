@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { declareCounter, declareGauge } from '../../../src/io/metrics/declared-metric.js';
-import { metricsToText } from '../../../src/io/metrics/metrics-text.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
+import { declareCounter, declareGauge } from '../../../src/io/metrics/declared-metric.ts';
+import { metricsToText } from '../../../src/io/metrics/metrics-text.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
 
 describe('a declared metric', () => {
   const events = declareCounter<'job' | 'event'>('scalebus_events_total', 'Events');

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { bytesToText } from '../../../src/base/text.js';
-import { declareHistogram } from '../../../src/io/metrics/declared-metric.js';
-import { Latency } from '../../../src/io/metrics/latency.js';
-import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metrics-page.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { bytesToText } from '../../../src/base/text.ts';
+import { declareHistogram } from '../../../src/io/metrics/declared-metric.ts';
+import { Latency } from '../../../src/io/metrics/latency.ts';
+import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metrics-page.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const name = 'scalebus_work_duration_seconds';
 const declared = declareHistogram<'kind'>(name, 'Work', [0.01, 0.1]);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { Metrics } from '../../../src/io/metrics/api.js';
-import { keepUpdated } from '../../../src/io/metrics/metric-updates.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { protectMetrics } from '../../../src/io/metrics/safe-metrics.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { Metrics } from '../../../src/io/metrics/api.ts';
+import { keepUpdated } from '../../../src/io/metrics/metric-updates.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { protectMetrics } from '../../../src/io/metrics/safe-metrics.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('numbers that are copied to the metrics', () => {
   it('update the built-in metrics when these are read, at most once per period', () => {

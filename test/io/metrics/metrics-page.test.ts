@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
-import { bytesToText } from '../../../src/base/text.js';
-import { packageVersion } from '../../../src/base/version.js';
-import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metrics-page.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
+import { type Clock, toMonotonicMs } from '../../../src/base/clock.ts';
+import { bytesToText } from '../../../src/base/text.ts';
+import { packageVersion } from '../../../src/base/version.ts';
+import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metrics-page.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
 
 describe('the /metrics response', function page() {
   this.timeout(60_000);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
 
 describe('process metrics', () => {
   it('return the same series for the same name and labels in any order', () => {

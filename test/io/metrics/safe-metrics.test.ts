@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { protectMetrics } from '../../../src/io/metrics/safe-metrics.js';
-import type { Metrics } from '../../../src/io/metrics/api.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { protectMetrics } from '../../../src/io/metrics/safe-metrics.ts';
+import type { Metrics } from '../../../src/io/metrics/api.ts';
 
 describe('the metrics that a program supplies', () => {
   it('receive every count', () => {

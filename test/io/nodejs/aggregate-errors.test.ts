@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { readErrorBody, writeErrorBody } from '../../../src/base/error-body.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { thrownToFields } from '../../../src/base/handler-bugs.js';
-import type { LogFields } from '../../../src/base/logger.js';
-import { adaptLogger } from '../../../src/io/nodejs/choose-logger.js';
-import { JsonLogger } from '../../../src/io/nodejs/json-logger.js';
-import { logEntryToJson, logEntryToString } from '../../../src/io/nodejs/repeat-limit-logger.js';
+import { readErrorBody, writeErrorBody } from '../../../src/base/error-body.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { thrownToFields } from '../../../src/base/handler-bugs.ts';
+import type { LogFields } from '../../../src/base/logger.ts';
+import { adaptLogger } from '../../../src/io/nodejs/choose-logger.ts';
+import { JsonLogger } from '../../../src/io/nodejs/json-logger.ts';
+import { logEntryToJson, logEntryToString } from '../../../src/io/nodejs/repeat-limit-logger.ts';
 
 const formats: Readonly<Record<string, (fields: LogFields) => string>> = {
   text: (fields) => logEntryToString({ text: 'failed', fields, repeats: 0 }),

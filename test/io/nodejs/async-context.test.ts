@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { runOutside } from '../../../src/io/nodejs/async-context.js';
+import { runOutside } from '../../../src/io/nodejs/async-context.ts';
 
 describe('work that belongs to no request', () => {
   const user = new AsyncLocalStorage<string>();

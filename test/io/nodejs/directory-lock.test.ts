@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { makeFolder } from '../storage/real-folder.js';
-import { asOnSystem } from './other-system.js';
+import { NodeFiles } from '../../../src/io/nodejs/node-files.ts';
+import { makeFolder } from '../storage/real-folder.ts';
+import { asOnSystem } from './other-system.ts';
 
 describe('the lock of a data directory', () => {
   it('names the process that holds it, and leaves no files behind', async () => {

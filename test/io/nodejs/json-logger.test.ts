@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { toWallMs } from '../../../src/base/clock.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import type { LogFields } from '../../../src/base/logger.js';
-import type { LogLevel } from '../../../src/base/logger.js';
-import { JsonLogger } from '../../../src/io/nodejs/json-logger.js';
+import { toWallMs } from '../../../src/base/clock.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import type { LogFields } from '../../../src/base/logger.ts';
+import type { LogLevel } from '../../../src/base/logger.ts';
+import { JsonLogger } from '../../../src/io/nodejs/json-logger.ts';
 
 describe('JSON logger', () => {
   it('writes one object per line, with time, level, text and fields', () => {

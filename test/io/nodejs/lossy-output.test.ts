@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { LossyOutput, outputBytesMax } from '../../../src/io/nodejs/lossy-output.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { LossyOutput, outputBytesMax } from '../../../src/io/nodejs/lossy-output.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** A file or pipe that takes `roomBytes` more bytes, and then fails with `code`. */
 function createRig(code: string, roomBytes: number) {

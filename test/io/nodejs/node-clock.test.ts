@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import timers from 'node:timers';
-import { after } from '../../../src/base/clock.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { withProcessKeptAlive, NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import { after } from '../../../src/base/clock.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { withProcessKeptAlive, NodeClock } from '../../../src/io/nodejs/node-clock.ts';
 
 /** Replaces what Jest and Vitest replace, and `node:timers` as `node:test` does. Its time begins at 0, and moves only by `advance`. */
 class FakeTimers {
@@ -128,7 +128,7 @@ describe("Node's clock", () => {
     });
 
     it('ignores fake timers that were installed only during its import', async () => {
-      const url = `${import.meta.resolve('../../../src/io/nodejs/node-clock.js')}?fake`;
+      const url = `${import.meta.resolve('../../../src/io/nodejs/node-clock.ts')}?fake`;
       fake = new FakeTimers();
       const loaded = (await import(url)) as { readonly NodeClock: typeof NodeClock };
       fake.restore();

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { textToBytes } from '../../../src/base/text.js';
-import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
-import { createNodeRandom } from '../../../src/io/nodejs/node-random.js';
-import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { NodeCipher } from '../../../src/io/nodejs/node-cipher.ts';
+import { createNodeRandom } from '../../../src/io/nodejs/node-random.ts';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.ts';
 
 describe("Node's secrets", () => {
   const secrets = new NodeSecrets();

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
-import { type findPeerError, loadPeer } from '../../../src/io/nodejs/optional-peers.js';
-import { UserFolder } from '../../package/user-folder.js';
+import { type findPeerError, loadPeer } from '../../../src/io/nodejs/optional-peers.ts';
+import { UserFolder } from '../../package/user-folder.ts';
 
 describe('an optional package', () => {
   let folder: UserFolder;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { parseWithinHeap } from '../../../src/io/nodejs/parse-within-heap.js';
+import { parseWithinHeap } from '../../../src/io/nodejs/parse-within-heap.ts';
 
 const smallHeapBytes = 256 * 1024 * 1024;
 

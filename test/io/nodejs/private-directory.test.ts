@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '../../../src/base/logger.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { openDataDirectoryAt } from '../../../src/io/nodejs/node-storage.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { openDataDirectoryAt } from '../../../src/io/nodejs/node-storage.ts';
 
 describe('the permissions of a data directory', () => {
   let root = '';

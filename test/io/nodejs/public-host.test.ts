@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
-import { addressToText } from '../../../src/base/address.js';
-import { findPublicHost } from '../../../src/io/nodejs/public-host.js';
+import { addressToText } from '../../../src/base/address.ts';
+import { findPublicHost } from '../../../src/io/nodejs/public-host.ts';
 
 describe('the address of a node that listens on every address', () => {
   const cases: readonly {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { readThrottling } from '../../../src/io/nodejs/read-throttling.js';
+import { readThrottling } from '../../../src/io/nodejs/read-throttling.ts';
 
 const v1Stat = (periods: number, throttled: number): string =>
   `nr_periods ${periods}\nnr_throttled ${throttled}\nthrottled_time 0\nnr_bursts 0\nburst_time 0\n`;

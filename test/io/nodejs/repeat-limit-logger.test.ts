@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import { thrownToFields } from '../../../src/base/handler-bugs.js';
-import { type LogEntry, RepeatLimitLogger, logEntryToLine } from '../../../src/io/nodejs/repeat-limit-logger.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { thrownToFields } from '../../../src/base/handler-bugs.ts';
+import { type LogEntry, RepeatLimitLogger, logEntryToLine } from '../../../src/io/nodejs/repeat-limit-logger.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the default logger of a node', () => {
   function make(): { simulator: Simulator; logger: RepeatLimitLogger; lines: string[] } {

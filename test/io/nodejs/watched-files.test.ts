@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import type { Clock } from '../../../src/base/clock.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { WatchedFiles } from '../../../src/io/nodejs/watched-files.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { Clock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { WatchedFiles } from '../../../src/io/nodejs/watched-files.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a watched file', () => {
   let folder: string;

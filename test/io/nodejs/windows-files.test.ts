@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
-import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { retryWhileBlocked } from '../../../src/io/nodejs/windows-files.js';
-import { logDirectoryName } from '../../../src/io/storage/log-names.js';
-import { makeFolder } from '../storage/real-folder.js';
-import { asOnSystem } from './other-system.js';
+import { NodeFiles } from '../../../src/io/nodejs/node-files.ts';
+import { retryWhileBlocked } from '../../../src/io/nodejs/windows-files.ts';
+import { logDirectoryName } from '../../../src/io/storage/log-names.ts';
+import { makeFolder } from '../storage/real-folder.ts';
+import { asOnSystem } from './other-system.ts';
 
 describe('names that Windows reserves', () => {
   const reserved = ['aux', 'con.x', 'nul.', 'com1', 'lpt9', 'prn', 'stream/a.', '..'].map(logDirectoryName);

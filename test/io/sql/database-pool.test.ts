@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import type { ConnectionHandle } from '../../../src/io/sql/database-sockets.js';
-import { DatabasePool } from '../../../src/io/sql/database-pool.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { ConnectionHandle } from '../../../src/io/sql/database-sockets.ts';
+import { DatabasePool } from '../../../src/io/sql/database-pool.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** The statement `hang` gets no answer. */
 function createPool(connectionsMax: number) {

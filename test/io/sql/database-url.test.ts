@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type DatabaseAddress, readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.js';
+import { type DatabaseAddress, readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.ts';
 
 describe('the URL of a database', () => {
   it('is parsed in JDBC format', () => {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, Socket } from 'node:net';
 import type { Connection } from 'mysql2/promise';
-import { DatabaseSockets } from '../../../src/io/sql/database-sockets.js';
-import { readDatabaseUrl } from '../../../src/io/sql/database-url.js';
-import { connectMysql } from '../../../src/io/sql/mysql-client.js';
+import { DatabaseSockets } from '../../../src/io/sql/database-sockets.ts';
+import { readDatabaseUrl } from '../../../src/io/sql/database-url.ts';
+import { connectMysql } from '../../../src/io/sql/mysql-client.ts';
 
 /** Gives up a statement on the connection that was greeted with the number 7. The server lists it under `listedId`. */
 async function listKills(listedId: number): Promise<string[]> {

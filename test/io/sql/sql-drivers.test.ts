@@ -4,10 +4,10 @@ import { type AddressInfo, createServer, type Server, Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer } from 'node:tls';
 import { defaults } from 'pg';
-import { readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.js';
-import { loadPoolDriver } from '../../../src/io/sql/sql-drivers.js';
-import { toConnectTls } from '../../../src/io/tls/tls-options.js';
-import { tlsFile } from '../../integration/transport-fixture.js';
+import { readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.ts';
+import { loadPoolDriver } from '../../../src/io/sql/sql-drivers.ts';
+import { toConnectTls } from '../../../src/io/tls/tls-options.ts';
+import { tlsFile } from '../../integration/transport-fixture.ts';
 
 function mysqlGreeting(hasTls: boolean): Buffer {
   const body = Buffer.concat([

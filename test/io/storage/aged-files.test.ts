@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Clock } from '../../../src/base/clock.js';
-import type { Log, LogOptions } from '../../../src/io/storage/log.js';
-import { SimHost } from '../../../src/testing/simulator-host.js';
-import { SimFolder } from './sim-folder.js';
+import type { Clock } from '../../../src/base/clock.ts';
+import type { Log, LogOptions } from '../../../src/io/storage/log.ts';
+import { SimHost } from '../../../src/testing/simulator-host.ts';
+import { SimFolder } from './sim-folder.ts';
 
 const ageMs = 60_000;
 const record = { topic: 't', value: new Uint8Array(10) };

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { silentLogger } from '../../../src/base/logger.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { readStoredNodeName } from '../../../src/io/nodejs/stored-node-name.js';
-import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { checkManifest } from '../../../src/io/storage/check-manifest.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { readStoredNodeName } from '../../../src/io/nodejs/stored-node-name.ts';
+import { NodeFiles } from '../../../src/io/nodejs/node-files.ts';
+import { checkManifest } from '../../../src/io/storage/check-manifest.ts';
 import {
   manifestFileNames,
   encodeManifest,
   parseManifest,
-} from '../../../src/io/storage/machine/directory-manifest.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { makeFolder, openRealFolder } from './real-folder.js';
+} from '../../../src/io/storage/machine/directory-manifest.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { makeFolder, openRealFolder } from './real-folder.ts';
 
 describe('the marker file of a data directory', () => {
   let folder: ReturnType<typeof makeFolder>;

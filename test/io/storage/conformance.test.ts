@@ -1,8 +1,8 @@
-import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { checkFiles } from './files-conformance.js';
-import { checkLogs } from '../../../src/testing/conformance/log.js';
-import { checkStateStore } from '../../../src/testing/conformance/state-store.js';
-import { makeFolder, openRealFolder, realWaiter } from './real-folder.js';
+import { NodeFiles } from '../../../src/io/nodejs/node-files.ts';
+import { checkFiles } from './files-conformance.ts';
+import { checkLogs } from '../../../src/testing/conformance/log.ts';
+import { checkStateStore } from '../../../src/testing/conformance/state-store.ts';
+import { makeFolder, openRealFolder, realWaiter } from './real-folder.ts';
 
 checkFiles({ describe, it }, 'a folder on the disk', async () => {
   const { path, remove } = makeFolder();

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { textToBytes } from '../../../src/base/text.js';
-import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
-import { openRealFolder } from './real-folder.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import type { DataDirectory } from '../../../src/io/storage/data-directory.ts';
+import { openRealFolder } from './real-folder.ts';
 
 describe('a state store with a corrupt log', () => {
   let path: string;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimFolder } from './sim-folder.js';
+import { SimFolder } from './sim-folder.ts';
 
 describe('a log that may drop its oldest records', () => {
   it('reports the records dropped on a full disk, and none for a hold before its first record', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { LogRun } from '../../../src/testing/scenarios/storage/log-run.js';
-import type { Log } from '../../../src/io/storage/log.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { SimFolder } from './sim-folder.js';
+import { LogRun } from '../../../src/testing/scenarios/storage/log-run.ts';
+import type { Log } from '../../../src/io/storage/log.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { SimFolder } from './sim-folder.ts';
 
 describe('a log whose disk fails for a long time', () => {
   it('leaves no files from failed attempts, and recovers', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Files } from '../../../src/io/storage/files.js';
-import { describeCases, type TestRunner, useFixture, type Waiter } from '../../../src/testing/conformance/suite.js';
+import type { Files } from '../../../src/io/storage/files.ts';
+import { describeCases, type TestRunner, useFixture, type Waiter } from '../../../src/testing/conformance/suite.ts';
 
 /** An empty data folder, made anew for each test. */
 export interface FilesFixture extends Waiter {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesToText } from '../../../src/base/text.js';
-import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
-import type { Log } from '../../../src/io/storage/log.js';
-import { readLogFolder } from './format-reader.js';
-import { makeFolder, openRealFolder } from './real-folder.js';
-import { SimFolder } from './sim-folder.js';
+import { bytesToText } from '../../../src/base/text.ts';
+import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.ts';
+import type { Log } from '../../../src/io/storage/log.ts';
+import { readLogFolder } from './format-reader.ts';
+import { makeFolder, openRealFolder } from './real-folder.ts';
+import { SimFolder } from './sim-folder.ts';
 
 const fixture = 'test/fixtures/data-format-1';
 const readings = 'logs/%52eadings%2f%c3%a4';

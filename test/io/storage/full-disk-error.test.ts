@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { DiskWatch } from '../../../src/io/storage/disk-watch.js';
-import { SimFiles } from '../../../src/testing/sim-files.js';
-import { StorageMetrics } from '../../../src/io/storage/storage-metrics.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { DiskWatch } from '../../../src/io/storage/disk-watch.ts';
+import { SimFiles } from '../../../src/testing/sim-files.ts';
+import { StorageMetrics } from '../../../src/io/storage/storage-metrics.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('the error of a full disk', () => {
   it('names its node', () => {

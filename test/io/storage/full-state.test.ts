@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { LogStateStore } from '../../../src/io/storage/state/log-state-store.js';
-import { SimFolder } from './sim-folder.js';
+import type { LogStateStore } from '../../../src/io/storage/state/log-state-store.ts';
+import { SimFolder } from './sim-folder.ts';
 
 const refusal = { code: 'too-large', message: /state store is full.*limit is 102400.*delete/ };
 const bytes = (length: number): Uint8Array => new Uint8Array(length);

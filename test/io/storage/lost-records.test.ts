@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { CorruptRecords } from '../../../src/io/storage/corrupt-records.js';
-import type { Log } from '../../../src/io/storage/log.js';
-import { SimFolder } from './sim-folder.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { CorruptRecords } from '../../../src/io/storage/corrupt-records.ts';
+import type { Log } from '../../../src/io/storage/log.ts';
+import { SimFolder } from './sim-folder.ts';
 
 const record = { topic: 't', value: new Uint8Array(0x4000) };
 

@@ -1,10 +1,10 @@
 import { rmSync } from 'node:fs';
-import { textToBytes } from '../../../src/base/text.js';
-import type { Log } from '../../../src/io/storage/log.js';
-import { openRealFolder } from './real-folder.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import type { Log } from '../../../src/io/storage/log.ts';
+import { openRealFolder } from './real-folder.ts';
 
 /**
- * Writes the data folder that formats.test.ts opens: `npx tsx test/io/storage/make-data-fixture.ts test/fixtures/data-format-1`. Run it once for each new
+ * Writes the data folder that formats.test.ts opens: `node test/io/storage/make-data-fixture.ts test/fixtures/data-format-1`. Run it once for each new
  * format, with the release that introduces it; never again for an old one.
  */
 const [path = ''] = process.argv.slice(2);

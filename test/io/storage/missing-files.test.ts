@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
-import type { OpenFile } from '../../../src/io/storage/files.js';
-import type { Log } from '../../../src/io/storage/log.js';
-import { SimFiles } from '../../../src/testing/sim-files.js';
-import { SimFolder } from './sim-folder.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.ts';
+import type { OpenFile } from '../../../src/io/storage/files.ts';
+import type { Log } from '../../../src/io/storage/log.ts';
+import { SimFiles } from '../../../src/testing/sim-files.ts';
+import { SimFolder } from './sim-folder.ts';
 
 async function store(log: Log): Promise<number> {
   const sequence = log.append({ topic: 't', value: new Uint8Array(10) });

@@ -2,13 +2,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type Logger, silentLogger } from '../../../src/base/logger.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
-import type { Waiter } from '../../../src/testing/conformance/suite.js';
+import { type Logger, silentLogger } from '../../../src/base/logger.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { NodeFiles } from '../../../src/io/nodejs/node-files.ts';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.ts';
+import type { Waiter } from '../../../src/testing/conformance/suite.ts';
 
 /** A new folder on the disk; the caller removes it. */
 export function makeFolder(): { readonly path: string; readonly remove: () => void } {

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmodSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { makeFolder, openRealFolder } from './real-folder.js';
+import { makeFolder, openRealFolder } from './real-folder.ts';
 
 const fixture = 'test/fixtures/data-format-1';
 

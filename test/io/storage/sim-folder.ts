@@ -1,15 +1,15 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { Clock } from '../../../src/base/clock.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import type { Metrics } from '../../../src/io/metrics/api.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
-import { SimDisk } from '../../../src/testing/sim-disk.js';
-import { SimFile } from '../../../src/testing/sim-file.js';
-import { SimFiles } from '../../../src/testing/sim-files.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { Clock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import type { Metrics } from '../../../src/io/metrics/api.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.ts';
+import { SimDisk } from '../../../src/testing/sim-disk.ts';
+import { SimFile } from '../../../src/testing/sim-file.ts';
+import { SimFiles } from '../../../src/testing/sim-files.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** A simulated disk with a copy of a real folder: opening it takes no real time and changes no real file. */
 export class SimFolder {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../src/base/clock.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { DiskWatch } from '../../../src/io/storage/disk-watch.js';
-import { SimFiles } from '../../../src/testing/sim-files.js';
-import { StorageMetrics } from '../../../src/io/storage/storage-metrics.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { makeFolder, openRealFolder } from './real-folder.js';
+import { toMonotonicMs } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { DiskWatch } from '../../../src/io/storage/disk-watch.ts';
+import { SimFiles } from '../../../src/testing/sim-files.ts';
+import { StorageMetrics } from '../../../src/io/storage/storage-metrics.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { makeFolder, openRealFolder } from './real-folder.ts';
 
 describe('the disk monitor', () => {
   it('counts slow syncs only while they are the majority of recent ones', () => {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
-import { must } from '../../../src/base/assert.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
-import type { SimFile } from '../../../src/testing/sim-file.js';
-import { SimFiles } from '../../../src/testing/sim-files.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.ts';
+import type { SimFile } from '../../../src/testing/sim-file.ts';
+import { SimFiles } from '../../../src/testing/sim-files.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('a state log that is corrupted while its node runs', () => {
   let cluster: SimCluster;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Log } from '../../../src/io/storage/log.js';
-import { RecentBytes } from '../../../src/io/storage/machine/recent-bytes.js';
-import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.js';
-import { SimFolder } from './sim-folder.js';
+import type { Log } from '../../../src/io/storage/log.ts';
+import { RecentBytes } from '../../../src/io/storage/machine/recent-bytes.ts';
+import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.ts';
+import { SimFolder } from './sim-folder.ts';
 
 const record = { topic: '/report', value: new Uint8Array(100) };
 

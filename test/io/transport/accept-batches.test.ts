@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { batchAccepts } from '../../../src/io/transport/accept-batches.js';
-import type { ConnectionServer } from '../../../src/io/transport/connections.js';
-import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { batchAccepts } from '../../../src/io/transport/accept-batches.ts';
+import type { ConnectionServer } from '../../../src/io/transport/connections.ts';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.ts';
 
 /** Each turn accepts one connection, until all have come. Gives the sizes of the batches. */
 function runTurns(count: number, turnMs: number): number[] {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { AwakeLoop } from '../../../src/io/transport/awake-loop.js';
-import { TurnClock } from './turn-clock.js';
+import { AwakeLoop } from '../../../src/io/transport/awake-loop.ts';
+import { TurnClock } from './turn-clock.ts';
 
 describe('awake loop', () => {
   it('polls in each turn until bytes arrive', () => {

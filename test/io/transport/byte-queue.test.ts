@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteQueue } from '../../../src/io/transport/byte-queue.js';
+import { ByteQueue } from '../../../src/io/transport/byte-queue.ts';
 
 describe('byte queue', () => {
   it('returns the pushed bytes in order, in chunks of any length', async () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { silentLogger } from '../../../src/base/logger.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import type { InnerConnection } from '../../../src/io/transport/connections.js';
-import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import type { InnerConnection } from '../../../src/io/transport/connections.ts';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.ts';
 
 async function closeBehindBytes(close: (socket: Socket) => void): Promise<boolean | undefined> {
   const connections = new TcpConnections({ clock: new NodeClock(), metrics: noMetrics, logger: silentLogger });

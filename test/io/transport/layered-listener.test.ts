@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { createLogger } from '../../../src/base/logger.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { LayeredListener } from '../../../src/io/transport/layered-listener.js';
-import { createProxyLayer } from '../../../src/io/transport/proxy-layer.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { createLogger } from '../../../src/base/logger.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import { LayeredListener } from '../../../src/io/transport/layered-listener.ts';
+import { createProxyLayer } from '../../../src/io/transport/proxy-layer.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a listener behind a load balancer', () => {
   it('does not report a health check that was reset before it was accepted', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
-import { checkConnections } from '../../../src/testing/conformance/connections.js';
-import { checkDatagrams } from '../../../src/testing/conformance/datagrams.js';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
+import { checkConnections } from '../../../src/testing/conformance/connections.ts';
+import { checkDatagrams } from '../../../src/testing/conformance/datagrams.ts';
+import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const mocha = { describe, it };
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import type { Connection } from '../../../src/io/transport/connections.js';
-import { canReusePort } from '../../../src/io/transport/port-sockets.js';
-import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import type { Connection } from '../../../src/io/transport/connections.ts';
+import { canReusePort } from '../../../src/io/transport/port-sockets.ts';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.ts';
 
 function sendAway(connection: Connection): void {
   connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });

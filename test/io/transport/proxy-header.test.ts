@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readProxyHeader } from '../../../src/io/transport/proxy-header.js';
-import { fuzzRuns } from '../../fuzz-runs.js';
+import { readProxyHeader } from '../../../src/io/transport/proxy-header.ts';
+import { fuzzRuns } from '../../fuzz-runs.ts';
 
 const binary = (hex: string): Buffer => Buffer.from(`0d0a0d0a000d0a515549540a${hex.replaceAll(' ', '')}`, 'hex');
 const word = (value: number): string => value.toString(16).padStart(4, '0');

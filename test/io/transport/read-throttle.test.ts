@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setImmediate as settle } from 'node:timers/promises';
-import { waitingReadsPerTurn } from '../../../src/io/transport/read-throttle.js';
-import { throttleRequests } from '../../../src/io/transport/throttled-requests.js';
-import { SpentClock } from '../../spent-clock.js';
+import { waitingReadsPerTurn } from '../../../src/io/transport/read-throttle.ts';
+import { throttleRequests } from '../../../src/io/transport/throttled-requests.ts';
+import { SpentClock } from '../../spent-clock.ts';
 
 const get = 'GET / HTTP/1.1\r\nhost: a\r\n\r\n';
 const upgrade = 'GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n';

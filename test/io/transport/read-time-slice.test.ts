@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { mock } from 'node:test';
-import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
-import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
-import { readingMsMax } from '../../../src/io/transport/transport-defaults.js';
-import { TurnClock } from './turn-clock.js';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.ts';
+import { SocketConnection } from '../../../src/io/transport/socket-connection.ts';
+import { readingMsMax } from '../../../src/io/transport/transport-defaults.ts';
+import { TurnClock } from './turn-clock.ts';
 
 describe('time slice for reading', () => {
   it('ends after 2 ms and starts again with the next turn', () => {

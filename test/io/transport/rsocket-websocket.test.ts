@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { WebSocketServer } from 'ws';
-import { dialRsocketWebsocket } from '../../../src/io/transport/rsocket-websocket.js';
+import { dialRsocketWebsocket } from '../../../src/io/transport/rsocket-websocket.ts';
 
 describe('RSocket over WebSocket', () => {
   let server: WebSocketServer;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { sharesProcessor } from '../../../src/io/transport/shares-processor.js';
+import { sharesProcessor } from '../../../src/io/transport/shares-processor.ts';
 
 describe('the two ends of a socket', () => {
   for (const [localAddress, remoteAddress, processors, expected] of [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
-import { awaitDial } from '../../../src/io/transport/socket-dial.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { awaitDial } from '../../../src/io/transport/socket-dial.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a dial to a name with several addresses', () => {
   for (const [codes, fault] of [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { throttleDatagrams } from '../../../src/io/transport/throttled-datagrams.js';
-import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
-import { TurnClock } from './turn-clock.js';
+import { throttleDatagrams } from '../../../src/io/transport/throttled-datagrams.ts';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.ts';
+import { TurnClock } from './turn-clock.ts';
 
 describe('datagrams that arrive in a burst', () => {
   it('are handled in order over several turns, and each one dropped over capacity is reported', () => {

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { readField } from '../../../src/base/errors.js';
-import { Pending } from '../../../src/base/pending.js';
-import { endsPerTurn, throttleEnd } from '../../../src/io/transport/throttled-ends.js';
-import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
-import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
-import { TurnClock } from './turn-clock.js';
+import { readField } from '../../../src/base/errors.ts';
+import { Pending } from '../../../src/base/pending.ts';
+import { endsPerTurn, throttleEnd } from '../../../src/io/transport/throttled-ends.ts';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.ts';
+import { SocketConnection } from '../../../src/io/transport/socket-connection.ts';
+import { TurnClock } from './turn-clock.ts';
 
 const toReset = (): Error => Object.assign(new Error('read ECONNRESET'), { syscall: 'read' });
 

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect as connectTls, createServer } from 'node:tls';
-import { throttleHandshakes } from '../../../src/io/transport/throttled-handshakes.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { throttleHandshakes } from '../../../src/io/transport/throttled-handshakes.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 const pem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
 

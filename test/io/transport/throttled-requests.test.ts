@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { Duplex } from 'node:stream';
 import { setImmediate as settle } from 'node:timers/promises';
-import { throttleRequests } from '../../../src/io/transport/throttled-requests.js';
-import { TurnClock } from './turn-clock.js';
+import { throttleRequests } from '../../../src/io/transport/throttled-requests.ts';
+import { TurnClock } from './turn-clock.ts';
 
 const get = 'GET / HTTP/1.1\r\nhost: a\r\n\r\n';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findTlsError } from '../../../src/io/transport/tls-errors.js';
+import { findTlsError } from '../../../src/io/transport/tls-errors.ts';
 
 const coded = (code: string): Error => Object.assign(new Error('it failed'), { code });
 

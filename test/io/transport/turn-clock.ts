@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Clock, type MonotonicMs, toMonotonicMs, toWallMs } from '../../../src/base/clock.js';
+import { type Clock, type MonotonicMs, toMonotonicMs, toWallMs } from '../../../src/base/clock.ts';
 
 /** A clock whose turns the test controls. */
 export class TurnClock implements Clock {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { remoteToSource } from '../../../src/base/ip-range.js';
-import { silentLogger } from '../../../src/base/logger.js';
+import { remoteToSource } from '../../../src/base/ip-range.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
 import {
   type UnauthenticatedConnection,
   UnauthenticatedLimit,
   type UnauthenticatedLimitOptions,
-} from '../../../src/io/transport/unauthenticated-limit.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { CountedMetrics } from '../../testing/counted-metrics.js';
+} from '../../../src/io/transport/unauthenticated-limit.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { CountedMetrics } from '../../testing/counted-metrics.ts';
 
 function create(options: Omit<UnauthenticatedLimitOptions, 'port'>) {
   const [clock, metrics] = [new Simulator({ seed: 1 }), new CountedMetrics()];

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import type { Connection, Connections } from '../../../src/io/transport/connections.js';
-import { LayeredListener } from '../../../src/io/transport/layered-listener.js';
-import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
-import { SlowReader, UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import type { Connection, Connections } from '../../../src/io/transport/connections.ts';
+import { LayeredListener } from '../../../src/io/transport/layered-listener.ts';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.ts';
+import { SlowReader, UnreadBytes } from '../../../src/io/transport/unread-bytes.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
 
 describe('the budget for bytes that clients have not read', () => {
   it('closes the largest readers until a quarter is free, and stops counting them', () => {

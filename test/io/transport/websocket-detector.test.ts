@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { type ClientOptions, WebSocket } from 'ws';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { encodeSetup } from '../../../src/cluster/link/machine/setup.js';
-import { linkMime } from '../../../src/cluster/link/stream-kinds.js';
-import { call, connectRsocket, createNode, defineService, type NodeOptions, stream } from '../../../src/index.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import type { ConnectionHandlers, InnerConnection } from '../../../src/io/transport/connections.js';
-import { createWebSocketDetector } from '../../../src/io/transport/websocket-detector.js';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { encodeSetup } from '../../../src/cluster/link/machine/setup.ts';
+import { linkMime } from '../../../src/cluster/link/stream-kinds.ts';
+import { call, connectRsocket, createNode, defineService, type NodeOptions, stream } from '../../../src/index.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import type { ConnectionHandlers, InnerConnection } from '../../../src/io/transport/connections.ts';
+import { createWebSocketDetector } from '../../../src/io/transport/websocket-detector.ts';
 
 const shop = defineService('shop', {
   version: '1.0.0',

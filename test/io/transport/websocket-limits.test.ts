@@ -4,9 +4,9 @@ import { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
-import { respondToPings, limitFrames } from '../../../src/io/transport/websocket-limits.js';
-import { TurnClock } from './turn-clock.js';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.ts';
+import { respondToPings, limitFrames } from '../../../src/io/transport/websocket-limits.ts';
+import { TurnClock } from './turn-clock.ts';
 
 const toPing = (number: number): Buffer => Buffer.of(0x89, 0x81, 0, 0, 0, 0, number);
 

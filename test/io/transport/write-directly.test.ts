@@ -6,9 +6,9 @@ import { syncBuiltinESMExports } from 'node:module';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { runInNewContext } from 'node:vm';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import type { Connection } from '../../../src/io/transport/connections.js';
-import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import type { Connection } from '../../../src/io/transport/connections.ts';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.ts';
 
 describe('the short writes of a link', () => {
   const { writeSync } = fs;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { WriteTimeSlice } from '../../../src/io/transport/write-time-slice.js';
-import { SpentClock } from '../../spent-clock.js';
+import { WriteTimeSlice } from '../../../src/io/transport/write-time-slice.ts';
+import { SpentClock } from '../../spent-clock.ts';
 
 function write(timeSlice: WriteTimeSlice, clock: SpentClock, ms: number, onWritten: () => void): void {
   timeSlice.write(() => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { attachGuest } from '../sim-guest.js';
+import { call, defineService, stream } from '../../../src/cluster/rpc/contract.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { attachGuest } from '../sim-guest.ts';
 
 const service = defineService('test.store', {
   version: '1.0.0',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { EarlyConnections } from '../../../src/node/guests/early-connections.js';
-import type { Connection } from '../../../src/io/transport/connections.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { EarlyConnections } from '../../../src/node/guests/early-connections.ts';
+import type { Connection } from '../../../src/io/transport/connections.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('connections that arrive during the start', () => {
   it('are passed on once, in order', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { errorText } from '../../../src/base/errors.js';
-import type { NodeOptions } from '../../../src/index.js';
-import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
-import { createOptionSources } from '../../../src/node/node-environment.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { attachGuest } from '../sim-guest.js';
+import { errorText } from '../../../src/base/errors.ts';
+import type { NodeOptions } from '../../../src/index.ts';
+import { resolveNodeOptions } from '../../../src/node/options/node-options.ts';
+import { createOptionSources } from '../../../src/node/node-environment.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { attachGuest } from '../sim-guest.ts';
 
 const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];
 

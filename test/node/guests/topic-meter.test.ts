@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { BusCore } from '../../../src/cluster/bus/bus-core.js';
-import { meteredTopicsMax, meterIdleMs, TopicMeter } from '../../../src/node/guests/topic-meter.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { BusCore } from '../../../src/cluster/bus/bus-core.ts';
+import { meteredTopicsMax, meterIdleMs, TopicMeter } from '../../../src/node/guests/topic-meter.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('topic meter', () => {
   it('counts from the first read on, and lists the busiest topic first', () => {

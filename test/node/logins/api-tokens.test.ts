@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { key, TenantSite } from '../../cluster/access/tenant-site.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { key, TenantSite } from '../../cluster/access/tenant-site.ts';
 
 const folder = '/scalebus/tokens';
 

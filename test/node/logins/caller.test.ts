@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { Access } from '../../../src/cluster/access/api.js';
-import { neverRevoked } from '../../../src/cluster/access/revocations.js';
-import { Caller } from '../../../src/node/logins/caller.js';
+import type { Access } from '../../../src/cluster/access/api.ts';
+import { neverRevoked } from '../../../src/cluster/access/revocations.ts';
+import { Caller } from '../../../src/node/logins/caller.ts';
 
 /** The user may read everything, and the token may only view the cluster. */
 function createCaller(isExpired = false): Caller {

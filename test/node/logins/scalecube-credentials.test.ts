@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { textToBytes } from '../../../src/base/text.js';
-import { findScalecubeCredentials } from '../../../src/node/logins/scalecube-credentials.js';
-import { fuzzRuns, mutated } from '../../fuzz-runs.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { findScalecubeCredentials } from '../../../src/node/logins/scalecube-credentials.ts';
+import { fuzzRuns, mutated } from '../../fuzz-runs.ts';
 
 /** ScaleCube 2.10.25 wrote these bytes. They all begin with the description of its class. */
 function serialized(entries: string): Uint8Array {

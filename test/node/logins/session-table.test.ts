@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ConsoleUser } from '../../../src/node/logins/caller.js';
-import { SessionTable } from '../../../src/node/logins/session-table.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import type { ConsoleUser } from '../../../src/node/logins/caller.ts';
+import { SessionTable } from '../../../src/node/logins/session-table.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 function setUp() {
   const clock = new Simulator({ seed: 1 });

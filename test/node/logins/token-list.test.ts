@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { TokenList } from '../../../src/node/logins/token-list.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { settleLoading } from '../../settle-loading.js';
+import { TokenList } from '../../../src/node/logins/token-list.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { settleLoading } from '../../settle-loading.ts';
 
 describe('the list of API tokens', () => {
   it('is read once for concurrent requests, and keeps all tokens while the resources cannot be read', async () => {

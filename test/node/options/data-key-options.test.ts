@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { createCipheriv, createHash, createHmac } from 'node:crypto';
-import { silentLogger } from '../../../src/base/logger.js';
-import { DataKeys } from '../../../src/host/data-keys.js';
-import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
-import { createOptionSources } from '../../../src/node/node-environment.js';
-import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { DataKeys } from '../../../src/host/data-keys.ts';
+import { NodeCipher } from '../../../src/io/nodejs/node-cipher.ts';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.ts';
+import { createOptionSources } from '../../../src/node/node-environment.ts';
+import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.ts';
 
 const [key, earlier] = ['SECRET key, which has 32 characters', 'SECRET earlier key with 32 characters'];
 

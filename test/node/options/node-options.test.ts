@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { memberMetadataBytesMax } from '../../../src/base/limits.js';
-import { createNodeEnvironment } from '../../../src/node/node-environment.js';
-import type { TlsOptions } from '../../../src/node/options/core-options.js';
-import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.js';
-import { nodeFields } from '../../../src/node/options/node-fields.js';
-import { lan, local, localPortsMax, wan } from '../../../src/cluster/membership/node-profiles.js';
+import { memberMetadataBytesMax } from '../../../src/base/limits.ts';
+import { createNodeEnvironment } from '../../../src/node/node-environment.ts';
+import type { TlsOptions } from '../../../src/node/options/core-options.ts';
+import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.ts';
+import { nodeFields } from '../../../src/node/options/node-fields.ts';
+import { lan, local, localPortsMax, wan } from '../../../src/cluster/membership/node-profiles.ts';
 
 const key = 'sixteen letters!';
 const pem = { key: '-----BEGIN KEY', cert: '-----BEGIN CERTIFICATE', ca: '-----BEGIN CERTIFICATE' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { createNode } from '../../../src/node/create-node.js';
-import { read } from '../../../src/config/read.js';
-import { consoleFields } from '../../../src/console/console-options.js';
+import { createNode } from '../../../src/node/create-node.ts';
+import { read } from '../../../src/config/read.ts';
+import { consoleFields } from '../../../src/console/console-options.ts';
 
 const checkConsoleOptions = (options: object): unknown => read(consoleFields, options, { ownerName: 'createConsole' });
 

@@ -1,13 +1,13 @@
-import { type CancelTimer, toMonotonicMs } from '../../../src/base/clock.js';
-import { endTurnWith } from '../../../src/base/time/slices.js';
-import type { CpuThrottling } from '../../../src/io/nodejs/read-throttling.js';
-import { ByteQueue } from '../../../src/io/transport/byte-queue.js';
-import type { Connection, ConnectionHandlers } from '../../../src/io/transport/connections.js';
-import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
-import { deviceReading, readingMsMax, receiveBufferBytes } from '../../../src/io/transport/transport-defaults.js';
-import { beginStarvation } from '../../../src/testing/gray-failures.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
-import type { SimMachine } from '../../../src/testing/sim-network.js';
+import { type CancelTimer, toMonotonicMs } from '../../../src/base/clock.ts';
+import { endTurnWith } from '../../../src/base/time/slices.ts';
+import type { CpuThrottling } from '../../../src/io/nodejs/read-throttling.ts';
+import { ByteQueue } from '../../../src/io/transport/byte-queue.ts';
+import type { Connection, ConnectionHandlers } from '../../../src/io/transport/connections.ts';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.ts';
+import { deviceReading, readingMsMax, receiveBufferBytes } from '../../../src/io/transport/transport-defaults.ts';
+import { beginStarvation } from '../../../src/testing/gray-failures.ts';
+import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import type { SimMachine } from '../../../src/testing/sim-network.ts';
 
 const quotaPeriodMs = 100;
 

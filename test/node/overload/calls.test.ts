@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../src/index.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { BusyMachine } from './busy-machine.js';
-import { findLeader, names, watchLosses } from './survivors.js';
+import { call, defineService } from '../../../src/index.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { BusyMachine } from './busy-machine.ts';
+import { findLeader, names, watchLosses } from './survivors.ts';
 
 const work = defineService('work', { version: '1.0.0', methods: { run: call<number, number>() } });
 const callMs = 20;

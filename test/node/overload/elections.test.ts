@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { BusyMachine } from './busy-machine.js';
-import { findLeader, names, watchLosses } from './survivors.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { BusyMachine } from './busy-machine.ts';
+import { findLeader, names, watchLosses } from './survivors.ts';
 
 describe('three nodes whose event loops need 100 ms for a turn', function () {
   this.timeout(360_000);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { createTimedProtocol, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { BusyMachine } from './busy-machine.js';
-import { findLeader, names, watchLosses } from './survivors.js';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { createTimedProtocol, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { BusyMachine } from './busy-machine.ts';
+import { findLeader, names, watchLosses } from './survivors.ts';
 
 const reportMs = 4;
 /** Reports that a node can decode in a second. Storing them takes a part of that time. */

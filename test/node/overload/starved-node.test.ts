@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { after, type Clock } from '../../../src/base/clock.js';
-import { endTurnWith } from '../../../src/base/time/slices.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { readinessOf } from '../../../src/host/readiness.js';
-import { type DegradedNodes, degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';
-import { degradedRow } from '../../../src/state/placement/placement-rows.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { PlacedNodes } from '../../state/placement/placed-nodes.js';
-import { BusyMachine } from './busy-machine.js';
-import { StarvedPlant } from './starved-plant.js';
-import { findLeader, names } from './survivors.js';
+import { must } from '../../../src/base/assert.ts';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { after, type Clock } from '../../../src/base/clock.ts';
+import { endTurnWith } from '../../../src/base/time/slices.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { readinessOf } from '../../../src/host/readiness.ts';
+import { type DegradedNodes, degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.ts';
+import { degradedRow } from '../../../src/state/placement/placement-rows.ts';
+import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { PlacedNodes } from '../../state/placement/placed-nodes.ts';
+import { BusyMachine } from './busy-machine.ts';
+import { StarvedPlant } from './starved-plant.ts';
+import { findLeader, names } from './survivors.ts';
 
 /** In each role the node also owns a third of the slots, and follows the others. */
 const roles = ['voter', 'leader of the registry', 'leader of a stream'] as const;

@@ -1,15 +1,15 @@
-import { every } from '../../../src/base/time/every.js';
-import { readField } from '../../../src/base/errors.js';
-import { must } from '../../../src/base/assert.js';
-import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { BusyMachine } from './busy-machine.js';
-import { names } from './survivors.js';
+import { every } from '../../../src/base/time/every.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { must } from '../../../src/base/assert.ts';
+import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { BusyMachine } from './busy-machine.ts';
+import { names } from './survivors.ts';
 
 const deviceCount = 24;
 const reportMs = 2000;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { emptyBytes } from '../../../src/base/bytes.js';
-import { fetchStatus } from '../../../src/state/registry/embedded/fetch-status.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { createGuest } from '../../state/registry/embedded/voter-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { emptyBytes } from '../../../src/base/bytes.ts';
+import { fetchStatus } from '../../../src/state/registry/embedded/fetch-status.ts';
+import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { createGuest } from '../../state/registry/embedded/voter-cluster.ts';
 
 export const names = ['a', 'b', 'c'];
 

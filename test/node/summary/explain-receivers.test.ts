@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { findTopicPartition } from '../../../src/base/partition.js';
-import { onlyPartition, type SinkOptions } from '../../../src/cluster/bus/bypass.js';
-import { explainReceivers } from '../../../src/node/summary/explain-receivers.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { findTopicPartition } from '../../../src/base/partition.ts';
+import { onlyPartition, type SinkOptions } from '../../../src/cluster/bus/bypass.ts';
+import { explainReceivers } from '../../../src/node/summary/explain-receivers.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe("the explanation of a topic's receivers", () => {
   for (const strategy of ['oldest', 'by-key', 'hashed'] as const) {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
-import { callWire } from '../../../src/host/operations/call-nodes.js';
-import { keepUpdated } from '../../../src/io/metrics/metric-updates.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { nodeWires } from '../../../src/node/operations.js';
-import { readFigures } from '../../../src/node/summary/node-figures.js';
-import { ownSeriesMax } from '../../../src/state/streams/limited-series.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { type Clock, toMonotonicMs } from '../../../src/base/clock.ts';
+import { callWire } from '../../../src/host/operations/call-nodes.ts';
+import { keepUpdated } from '../../../src/io/metrics/metric-updates.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { nodeWires } from '../../../src/node/operations.ts';
+import { readFigures } from '../../../src/node/summary/node-figures.ts';
+import { ownSeriesMax } from '../../../src/state/streams/limited-series.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('the statistics of a node', () => {
   it('count all consumers, including those without their own series, but no bridge queue', async () => {

@@ -1,7 +1,7 @@
 /** Debian's InfluxDB and ClickHouse on loopback. */
-import { freePort } from '../../../bench/harness/ports.js';
-import type { StoreServer } from '../../../bench/harness/store-servers.js';
-import { startServer } from '../small-server.js';
+import { freePort } from '../../../bench/harness/ports.ts';
+import type { StoreServer } from '../../../bench/harness/store-servers.ts';
+import { startServer } from '../small-server.ts';
 
 /** The program of ClickHouse. */
 export const clickHouse = '/usr/sbin/clickhouse-server';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { freePort } from '../../../bench/harness/ports.js';
-import type { StoreServer } from '../../../bench/harness/store-servers.js';
-import { checkContract, type ContractServer } from '../../features/bridges/contract/contract.js';
-import { EndRig } from '../../features/bridges/connectors/connector-rig.js';
-import { eventually } from '../../integration/process-fixture.js';
-import { clickHouse, startClickHouse, startInflux } from './http-databases.js';
-import { skipBecause, skipWithout } from '../needs.js';
+import { freePort } from '../../../bench/harness/ports.ts';
+import type { StoreServer } from '../../../bench/harness/store-servers.ts';
+import { checkContract, type ContractServer } from '../../features/bridges/contract/contract.ts';
+import { EndRig } from '../../features/bridges/connectors/connector-rig.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import { clickHouse, startClickHouse, startInflux } from './http-databases.ts';
+import { skipBecause, skipWithout } from '../needs.ts';
 
 async function post(url: string, body: string | URLSearchParams): Promise<string> {
   const response = await fetch(url, { method: 'POST', body, headers: { connection: 'close' } });

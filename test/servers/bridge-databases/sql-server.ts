@@ -1,10 +1,10 @@
 import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
-import { findMissingStore, startStore, type StoreServer } from '../../../bench/harness/store-servers.js';
-import { must } from '../../../src/base/assert.js';
-import { eventually } from '../../integration/process-fixture.js';
-import { mysqld, postgresBin, startMysql, startPostgresql } from '../database-servers.js';
-import { skipBecause } from '../needs.js';
+import { findMissingStore, startStore, type StoreServer } from '../../../bench/harness/store-servers.ts';
+import { must } from '../../../src/base/assert.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import { mysqld, postgresBin, startMysql, startPostgresql } from '../database-servers.ts';
+import { skipBecause } from '../needs.ts';
 
 type Row = Record<string, unknown>;
 

@@ -1,9 +1,9 @@
 /** What a bridge does with the tables of a real database. */
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type EndRig, guideFile, guideTable, startMs } from '../../features/bridges/connectors/connector-rig.js';
-import { eventually } from '../../integration/process-fixture.js';
-import type { SqlServer } from './sql-server.js';
+import { type EndRig, guideFile, guideTable, startMs } from '../../features/bridges/connectors/connector-rig.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import type { SqlServer } from './sql-server.ts';
 
 /** An upsert compares only times that have passed. */
 const pastMs = 1_700_000_000_123;

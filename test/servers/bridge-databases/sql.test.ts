@@ -1,7 +1,7 @@
-import { checkContract, type ContractServer } from '../../features/bridges/contract/contract.js';
-import { EndRig } from '../../features/bridges/connectors/connector-rig.js';
-import { SqlServer, type SqlSession } from './sql-server.js';
-import { checkMysqlTables, checkPostgresqlTables, checkTables } from './sql-table-checks.js';
+import { checkContract, type ContractServer } from '../../features/bridges/contract/contract.ts';
+import { EndRig } from '../../features/bridges/connectors/connector-rig.ts';
+import { SqlServer, type SqlSession } from './sql-server.ts';
+import { checkMysqlTables, checkPostgresqlTables, checkTables } from './sql-table-checks.ts';
 
 describe('a bridge to the tables of PostgreSQL', function postgresql() {
   this.timeout(120_000);

@@ -6,11 +6,11 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Locator, Page } from 'playwright-core';
-import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.js';
-import { type ClusterNode, createConsole, createNode } from '../../../src/index.js';
-import { eventually } from '../../integration/process-fixture.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.ts';
+import { type ClusterNode, createConsole, createNode } from '../../../src/index.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 const key = 'a password for the test';
 const plant = `

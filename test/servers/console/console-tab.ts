@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { chromium, type Locator, type Page, type Request } from 'playwright-core';
-import { eventually } from '../../integration/process-fixture.js';
+import { eventually } from '../../integration/process-fixture.ts';
 
 const wide = { width: 1360, height: 860 };
 

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import mqtt from 'mqtt';
 import type { Locator, Page } from 'playwright-core';
-import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.js';
-import { eventually } from '../../integration/process-fixture.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 const key = 'a password for the test';
 const boiler = `

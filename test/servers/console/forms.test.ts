@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Locator, Page } from 'playwright-core';
-import { type ClusterNode, createConsole, createNode } from '../../../src/index.js';
-import { declaredKinds } from '../../../web/forms/declared-kinds.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import { type ClusterNode, createConsole, createNode } from '../../../src/index.ts';
+import { declaredKinds } from '../../../web/forms/declared-kinds.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 const password = 'a password for the test';
 

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import type { Locator, Page } from 'playwright-core';
-import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.js';
-import { eventually } from '../../integration/process-fixture.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 const password = 'a password for the test';
 const accounts = {

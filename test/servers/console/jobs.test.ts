@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { ClusterNode } from '../../../src/index.js';
-import { Consoles, key } from '../../integration/console/console-fixture.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import type { ClusterNode } from '../../../src/index.ts';
+import { Consoles, key } from '../../integration/console/console-fixture.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 describe('the Jobs page in Chromium', function inChromium() {
   this.timeout(240_000);

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import mqtt from 'mqtt';
 import type { Locator, Page, Request } from 'playwright-core';
-import { eventually, Programs } from '../../integration/process-fixture.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import { eventually, Programs } from '../../integration/process-fixture.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 const password = 'a password for the test';
 const firstViewBytesMax = 150_000;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
-import { toColumns } from '../../../src/console/fleet/fleet-day.js';
-import { figureNames } from '../../../src/console/fleet/fleet-figures.js';
-import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
-import { Consoles, key } from '../../integration/console/console-fixture.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import { toColumns } from '../../../src/console/fleet/fleet-day.ts';
+import { figureNames } from '../../../src/console/fleet/fleet-figures.ts';
+import { type ClusterNode, createMqttBroker } from '../../../src/index.ts';
+import { Consoles, key } from '../../integration/console/console-fixture.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 const reports = '/device/{product}/{device}/message/property/report';
 

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import type { Locator, Page } from 'playwright-core';
-import { toClusterName } from '../../../src/base/tenant-names.js';
-import { loadDevices } from '../../../src/features/devices/api/directory.js';
-import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.js';
-import { skipWithout } from '../needs.js';
-import { type ConsoleTab, openConsoleTab } from './console-tab.js';
+import { toClusterName } from '../../../src/base/tenant-names.ts';
+import { loadDevices } from '../../../src/features/devices/api/directory.ts';
+import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.ts';
+import { skipWithout } from '../needs.ts';
+import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
 
 const key = 'a password for the test';
 const plant = `

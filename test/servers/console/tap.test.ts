@@ -1,6 +1,6 @@
-import { Consoles, key } from '../../integration/console/console-fixture.js';
-import { skipWithout } from '../needs.js';
-import { openConsoleTab } from './console-tab.js';
+import { Consoles, key } from '../../integration/console/console-fixture.ts';
+import { skipWithout } from '../needs.ts';
+import { openConsoleTab } from './console-tab.ts';
 
 describe('the Tap page in Chromium', function inChromium() {
   this.timeout(240_000);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { UserFolder } from '../../package/user-folder.js';
+import type { UserFolder } from '../../package/user-folder.ts';
 
 /** What a container gets from its image. */
 export interface Image {

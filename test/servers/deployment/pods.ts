@@ -4,10 +4,10 @@ import type { IContainer } from 'kubernetes-models/v1/Container';
 import type { IProbe } from 'kubernetes-models/v1/Probe';
 import type { IService } from 'kubernetes-models/v1/Service';
 import type { IVolume } from 'kubernetes-models/v1/Volume';
-import { addressToText } from '../../../src/base/address.js';
-import type { Image } from './image.js';
-import { isSelected, listKind, type Manifest, readData } from './manifests.js';
-import type { Container, ContainerPlan, Site } from './site.js';
+import { addressToText } from '../../../src/base/address.ts';
+import type { Image } from './image.ts';
+import { isSelected, listKind, type Manifest, readData } from './manifests.ts';
+import type { Container, ContainerPlan, Site } from './site.ts';
 
 function isForClients({ spec }: IService): boolean {
   return spec?.clusterIP !== 'None' && spec?.type === undefined;

@@ -6,10 +6,10 @@ import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, renameSync }
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
 import { hashSync } from 'bcryptjs';
-import { inNamespaceOf, quote } from '../../../scripts/gates/run-command.js';
-import type { Program } from '../../integration/process-fixture.js';
-import { UserFolder } from '../../package/user-folder.js';
-import type { Image } from './image.js';
+import { inNamespaceOf, quote } from '../../../scripts/gates/run-command.ts';
+import type { Program } from '../../integration/process-fixture.ts';
+import { UserFolder } from '../../package/user-folder.ts';
+import type { Image } from './image.ts';
 
 /** Every password that a test chooses. */
 export const password = 'choose a long password';

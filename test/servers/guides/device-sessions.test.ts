@@ -1,8 +1,8 @@
 /** The guides to devices whose commands need curl or the clients of Mosquitto. */
 import assert from 'node:assert/strict';
-import { buildTimeoutMs } from '../../integration/built-package.js';
-import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.js';
-import { skipWithout } from '../needs.js';
+import { buildTimeoutMs } from '../../integration/built-package.ts';
+import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.ts';
+import { skipWithout } from '../needs.ts';
 
 const report = (temperature: number): string =>
   `mosquitto_pub -q 1 -t boiler/b1/report -m '{"temperature":${temperature}}'`;

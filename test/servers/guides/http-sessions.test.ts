@@ -4,13 +4,13 @@ import { once } from 'node:events';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
-import { type ClusterNode, createNode, local, type NodeOptions } from '../../../src/index.js';
-import { runBlock } from '../../docs/run-block.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { buildTimeoutMs } from '../../integration/built-package.js';
-import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.js';
-import { rootFolder } from '../../integration/process-fixture.js';
-import { skipWithout } from '../needs.js';
+import { type ClusterNode, createNode, local, type NodeOptions } from '../../../src/index.ts';
+import { runBlock } from '../../docs/run-block.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { buildTimeoutMs } from '../../integration/built-package.ts';
+import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.ts';
+import { rootFolder } from '../../integration/process-fixture.ts';
+import { skipWithout } from '../needs.ts';
 
 const fixture = (name: string): string => join(rootFolder, 'test/fixtures/tls', `${name}.pem`);
 

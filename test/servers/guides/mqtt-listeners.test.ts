@@ -8,10 +8,10 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { SignJWT } from 'jose';
 import { generate } from 'mqtt-packet';
-import { buildTimeoutMs } from '../../integration/built-package.js';
-import { GuideReader, type Job, untilPrinted } from '../../integration/guides/guide-reader.js';
-import { codeOf, RealBrokers } from '../../integration/real-brokers.js';
-import { skipWithout } from '../needs.js';
+import { buildTimeoutMs } from '../../integration/built-package.ts';
+import { GuideReader, type Job, untilPrinted } from '../../integration/guides/guide-reader.ts';
+import { codeOf, RealBrokers } from '../../integration/real-brokers.ts';
+import { skipWithout } from '../needs.ts';
 
 const anna = { username: 'anna', password: 'secret' };
 

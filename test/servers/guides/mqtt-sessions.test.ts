@@ -1,9 +1,9 @@
 /** The guides whose commands need the clients of Mosquitto. */
 import assert from 'node:assert/strict';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { buildTimeoutMs } from '../../integration/built-package.js';
-import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.js';
-import { skipWithout } from '../needs.js';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { buildTimeoutMs } from '../../integration/built-package.ts';
+import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.ts';
+import { skipWithout } from '../needs.ts';
 
 function describeGuide(page: string, define: (reader: GuideReader) => void): void {
   describe(`the commands of the guide ${page}`, function guide() {

@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
-import { call, type ClusterNode, createConsole, createNode, defineService } from '../../../src/index.js';
-import { readNamedBlock } from '../../docs/snippets.js';
-import { eventually } from '../../integration/process-fixture.js';
-import { joinTimeoutMs } from '../../patient-join.js';
-import { createProgram } from '../../../src/cli/commands.js';
-import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { call, type ClusterNode, createConsole, createNode, defineService } from '../../../src/index.ts';
+import { readNamedBlock } from '../../docs/snippets.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
+import { createProgram } from '../../../src/cli/commands.ts';
+import { KeptTerminal } from '../../cli/cli-fixture.ts';
 
 /** The password of the account `billing`. */
 export const password = 'a long password';

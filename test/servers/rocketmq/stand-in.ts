@@ -3,12 +3,12 @@ import { createPrivateKey } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { quickJava } from '../../../bench/harness/java-flags.js';
-import { buildJava, type JavaBuild, startJava } from '../../../bench/harness/java.js';
-import type { LineProcess } from '../../../bench/harness/line-process.js';
-import { freePort } from '../../../bench/harness/ports.js';
-import { sendSignal } from '../../../bench/harness/signals.js';
-import { readTls, tlsFiles } from '../../features/bridges/connectors/connector-rig.js';
+import { quickJava } from '../../../bench/harness/java-flags.ts';
+import { buildJava, type JavaBuild, startJava } from '../../../bench/harness/java.ts';
+import type { LineProcess } from '../../../bench/harness/line-process.ts';
+import { freePort } from '../../../bench/harness/ports.ts';
+import { sendSignal } from '../../../bench/harness/signals.ts';
+import { readTls, tlsFiles } from '../../features/bridges/connectors/connector-rig.ts';
 
 /** A message as Apache's decoder reads it from the store. */
 export interface StoredMessage {

@@ -1,4 +1,4 @@
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import {
   checkPlacement,
   type PlacementFixture,
@@ -6,8 +6,8 @@ import {
   simulatedWaiter,
   Simulator,
   SinglePlacement,
-} from '../../../src/testing/index.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
+} from '../../../src/testing/index.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 
 const runner = { describe, it };
 

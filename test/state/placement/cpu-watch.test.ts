@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../src/base/cancel.js';
-import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
-import { CpuWatch } from '../../../src/state/placement/cpu-watch.js';
-import { SimHost } from '../../../src/testing/simulator-host.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { CancelSource } from '../../../src/base/cancel.ts';
+import { type Clock, toMonotonicMs } from '../../../src/base/clock.ts';
+import { CpuWatch } from '../../../src/state/placement/cpu-watch.ts';
+import { SimHost } from '../../../src/testing/simulator-host.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** The resolution of timers and of CPU time on Windows. */
 const tickMs = 15.625;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.ts';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const three = ['a', 'b', 'c'];
 const patient = { repeat: true, timeoutMs: 30_000 };

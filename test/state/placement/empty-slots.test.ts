@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { KeyPlacement } from '../../../src/state/placement/api.js';
-import { OwnerDirectory } from '../../../src/state/placement/machine/owner-directory.js';
-import type { SlotMessage } from '../../../src/state/placement/machine/placement-messages.js';
-import { PeerChannels } from '../../../src/state/placement/peer-channels.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { PlacedNodes, startPlaced } from './placed-nodes.js';
+import type { KeyPlacement } from '../../../src/state/placement/api.ts';
+import { OwnerDirectory } from '../../../src/state/placement/machine/owner-directory.ts';
+import type { SlotMessage } from '../../../src/state/placement/machine/placement-messages.ts';
+import { PeerChannels } from '../../../src/state/placement/peer-channels.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { PlacedNodes, startPlaced } from './placed-nodes.ts';
 
 const slots = 4096;
 const names = ['a', 'b', 'c'];

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../src/base/text.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 const patient = { repeat: true, timeoutMs: 15_000 };

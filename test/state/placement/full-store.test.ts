@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { LogStateStore } from '../../../src/io/storage/state/log-state-store.js';
-import { type PlacedNodes, startPlaced } from './placed-nodes.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { LogStateStore } from '../../../src/io/storage/state/log-state-store.ts';
+import { type PlacedNodes, startPlaced } from './placed-nodes.ts';
 
 const options = { data: 'data' };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../src/base/text.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 describe('a node that stops with an unconfirmed change of a strict key @slow', () => {
   const names = ['a', 'b'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 const options = { ...withReplication(names), nodes: names.map((name) => ({ name, address: `${name}:7700` })) };

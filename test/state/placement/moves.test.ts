@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { startPlaced } from './placed-nodes.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { startPlaced } from './placed-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 

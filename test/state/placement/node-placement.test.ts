@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 

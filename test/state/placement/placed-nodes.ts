@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import type {
   CallResult,
   KeyCall,
@@ -8,8 +8,8 @@ import type {
   Placement,
   PlacementRole,
   RoleInfo,
-} from '../../../src/state/placement/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+} from '../../../src/state/placement/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 /** Starts nodes, and waits until all of them have their slots. There are machines `a` to `d`. */
 export async function startPlaced(

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { every } from '../../../src/base/time/every.js';
-import { claimToJson } from '../../../src/state/placement/claim-json.js';
-import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.js';
-import { RegistryLedger } from '../../../src/state/placement/registry-ledger.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { every } from '../../../src/base/time/every.ts';
+import { claimToJson } from '../../../src/state/placement/claim-json.ts';
+import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.ts';
+import { RegistryLedger } from '../../../src/state/placement/registry-ledger.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('the ledger of a strict role', () => {
   for (const taken of [[7], [0, 20, 21, 40, 62]]) {

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import { textToBytes } from '../../../src/base/text.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { metricsToText } from '../../../src/io/metrics/metrics-text.js';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import type { PlacementRole } from '../../../src/state/placement/api.js';
-import { findLostSlots } from '../../../src/state/placement/api/lost-slots.js';
-import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { textToBytes } from '../../../src/base/text.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { metricsToText } from '../../../src/io/metrics/metrics-text.ts';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import type { PlacementRole } from '../../../src/state/placement/api.ts';
+import { findLostSlots } from '../../../src/state/placement/api/lost-slots.ts';
+import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const three = ['a', 'b', 'c'];
 const five = [...three, 'd', 'e'];

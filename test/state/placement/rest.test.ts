@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { replicaLeaseMs } from '../../../src/state/placement/machine/replica-leases.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { replicaLeaseMs } from '../../../src/state/placement/machine/replica-leases.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const three = ['a', 'b', 'c'];
 const five = [...three, 'd', 'e'];

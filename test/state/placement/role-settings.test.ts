@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { PlacementRole } from '../../../src/state/placement/api.js';
-import type { RoleRow } from '../../../src/state/placement/placement-rows.js';
-import { chooseSettings } from '../../../src/state/placement/role-settings.js';
+import type { PlacementRole } from '../../../src/state/placement/api.ts';
+import type { RoleRow } from '../../../src/state/placement/placement-rows.ts';
+import { chooseSettings } from '../../../src/state/placement/role-settings.ts';
 
 const earlier: RoleRow = { slots: 8, copies: 2, format: 1, strict: false, isFailing: false, phase: 'settled' };
 const current: RoleRow = { ...earlier, stance: { wantsStrict: false, isFirm: false, standing: 'unknown' } };

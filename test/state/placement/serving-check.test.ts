@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import type { PlacedRole } from '../../../src/state/placement/api.js';
-import { RoleContext } from '../../../src/state/placement/machine/role-context.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { startPlaced } from './placed-nodes.js';
+import type { PlacedRole } from '../../../src/state/placement/api.ts';
+import { RoleContext } from '../../../src/state/placement/machine/role-context.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { startPlaced } from './placed-nodes.ts';
 
 const names = ['a', 'b', 'c', 'd'];
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { readRoleRow, writeRoleRow } from '../../../src/state/placement/placement-rows.js';
-import { SinkReplicas } from '../../../src/state/placement/sink-replicas.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { readRoleRow, writeRoleRow } from '../../../src/state/placement/placement-rows.ts';
+import { SinkReplicas } from '../../../src/state/placement/sink-replicas.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 describe('replicas for the rules of other nodes', () => {
   it('start when this node has left the role, and are not redefined on unrelated changes', async () => {

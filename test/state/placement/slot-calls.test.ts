@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { after } from '../../../src/base/clock.js';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { endTurnWith } from '../../../src/base/time/slices.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { after } from '../../../src/base/clock.ts';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { endTurnWith } from '../../../src/base/time/slices.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 describe('calls that have waited for their slots', () => {
   it('are spread over several event loop turns if they are large, and no later call overtakes them', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ResponsesChange } from '../../../src/state/placement/stored-responses.js';
+import { ResponsesChange } from '../../../src/state/placement/stored-responses.ts';
 
 const id = (caller: string, number: number, oldestOpen = 1) => ({ caller, number, oldestOpen });
 

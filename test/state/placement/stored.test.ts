@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
-import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { createNode } from '../../../src/node/create-node.js';
-import { makeFolder } from '../../io/storage/real-folder.js';
-import { startPlaced } from './placed-nodes.js';
+import { bytesToText, textToBytes } from '../../../src/base/text.ts';
+import { createNode } from '../../../src/node/create-node.ts';
+import { makeFolder } from '../../io/storage/real-folder.ts';
+import { startPlaced } from './placed-nodes.ts';
 
 const data = { data: 'data' };
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { Takeovers } from '../../../src/state/placement/machine/takeovers.js';
-import { claimToJson, jsonToClaim } from '../../../src/state/placement/claim-json.js';
-import { SlotCalls } from '../../../src/state/placement/slot-calls.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { PlacedNodes } from './placed-nodes.js';
+import { Takeovers } from '../../../src/state/placement/machine/takeovers.ts';
+import { claimToJson, jsonToClaim } from '../../../src/state/placement/claim-json.ts';
+import { SlotCalls } from '../../../src/state/placement/slot-calls.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { PlacedNodes } from './placed-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 

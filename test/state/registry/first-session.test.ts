@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { MemoryRegistry, SimCluster } from 'scalebus/testing';
-import { healthOf } from '../../../src/host/node-health.js';
+import { healthOf } from '../../../src/host/node-health.ts';
 
 describe('a node that starts without its registry', () => {
   function start(onUnreachable: 'continue' | 'wait' | 'fail') {

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readRegistryConfig, type RegistryOptions } from 'scalebus';
-import { readNamedBlock } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.ts';
 
 async function read(content: string | Uint8Array): Promise<RegistryOptions> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-'));

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { textToBytes } from '../../../src/base/text.js';
-import { passwordsOf } from '../../../src/host/node-passwords.js';
-import { setAccountPassword } from '../../../src/state/resources/api/account-password.js';
-import { Plant } from './plant.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { passwordsOf } from '../../../src/host/node-passwords.ts';
+import { setAccountPassword } from '../../../src/state/resources/api/account-password.ts';
+import { Plant } from './plant.ts';
 
 function opens(plant: Plant, name: string, password: string): Promise<boolean> {
   const node = plant.node('a');

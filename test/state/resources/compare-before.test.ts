@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { ResourceCommit } from '../../../src/state/resources/api.js';
-import { apply } from '../../../src/state/resources/api/resource-changes.js';
-import { applyOfTenant } from '../../../src/state/resources/tenant-calls.js';
-import { Plant } from './plant.js';
+import type { ResourceCommit } from '../../../src/state/resources/api.ts';
+import { apply } from '../../../src/state/resources/api/resource-changes.ts';
+import { applyOfTenant } from '../../../src/state/resources/tenant-calls.ts';
+import { Plant } from './plant.ts';
 
 const config = (value: string): string => `kind: config\nname: c\nvalue: ${value}\n`;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import { callWire } from '../../../src/host/operations/call-nodes.js';
-import type { ConnectionTest } from '../../../src/host/resource-kind.js';
-import { test } from '../../../src/state/resources/api/resource-changes.js';
-import { Plant } from './plant.js';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { callWire } from '../../../src/host/operations/call-nodes.ts';
+import type { ConnectionTest } from '../../../src/host/resource-kind.ts';
+import { test } from '../../../src/state/resources/api/resource-changes.ts';
+import { Plant } from './plant.ts';
 
 const bridge = (fields: string): string => `kind: bridge\nname: up\nforwards: [/plant/**]\n${fields}\n`;
 

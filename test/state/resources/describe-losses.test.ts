@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { describeLosses } from '../../../src/state/resources/api/describe-losses.js';
-import { applyOfTenant } from '../../../src/state/resources/tenant-calls.js';
+import { describeLosses } from '../../../src/state/resources/api/describe-losses.ts';
+import { applyOfTenant } from '../../../src/state/resources/tenant-calls.ts';
 
 describe('the message about data loss', () => {
   it('offers a rollback only to operators', () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { documentKinds as ofBridges } from '../../../src/features/bridges/kinds.js';
-import { documentKinds as ofBroker } from '../../../src/features/broker/kinds.js';
-import { documentKinds as ofDevices } from '../../../src/features/devices/kinds.js';
-import { openDocument } from '../../../src/state/resources/api/open-document.js';
-import { documentKinds as ofResources } from '../../../src/state/resources/kinds.js';
-import { readSources } from '../../../src/state/resources/read-sources.js';
-import { documentKinds as ofStreams } from '../../../src/state/streams/kinds.js';
+import { must } from '../../../src/base/assert.ts';
+import { documentKinds as ofBridges } from '../../../src/features/bridges/kinds.ts';
+import { documentKinds as ofBroker } from '../../../src/features/broker/kinds.ts';
+import { documentKinds as ofDevices } from '../../../src/features/devices/kinds.ts';
+import { openDocument } from '../../../src/state/resources/api/open-document.ts';
+import { documentKinds as ofResources } from '../../../src/state/resources/kinds.ts';
+import { readSources } from '../../../src/state/resources/read-sources.ts';
+import { documentKinds as ofStreams } from '../../../src/state/streams/kinds.ts';
 
 const kinds = { ...ofBridges, ...ofBroker, ...ofDevices, ...ofResources, ...ofStreams };
 const files = { 'own.js': { base64: btoa('throw new Error("the code has run")') } };

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { graceMs } from '../../../src/host/data-owners.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import type { CommitOptions, ResourceCommit } from '../../../src/state/resources/api.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { databaseTypes } from '../../../src/features/history/databases/run-database-store.js';
-import type { HistoryDatabase } from '../../../src/features/history/databases/history-database.js';
-import { streams as streamsFeature } from '../../../src/state/streams/feature.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
+import { must } from '../../../src/base/assert.ts';
+import { graceMs } from '../../../src/host/data-owners.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import type { CommitOptions, ResourceCommit } from '../../../src/state/resources/api.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { databaseTypes } from '../../../src/features/history/databases/run-database-store.ts';
+import type { HistoryDatabase } from '../../../src/features/history/databases/history-database.ts';
+import { streams as streamsFeature } from '../../../src/state/streams/feature.ts';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
 
 const dayMs = 86_400_000;
 const streamOf = (retention: string, more = ''): string =>

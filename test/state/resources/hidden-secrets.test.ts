@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { hideSecrets } from '../../../src/state/resources/api/hide-secrets.js';
-import { restoreHidden } from '../../../src/state/resources/restore-hidden.js';
-import { Plant } from './plant.js';
+import { loadDocumentKinds } from '../../../src/cli/file-schemas.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { hideSecrets } from '../../../src/state/resources/api/hide-secrets.ts';
+import { restoreHidden } from '../../../src/state/resources/restore-hidden.ts';
+import { Plant } from './plant.ts';
 
 /** Each `S3` is a secret. */
 const planted: readonly (readonly [kind: string, text: string, open: readonly string[]])[] = [

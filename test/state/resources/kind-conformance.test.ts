@@ -1,8 +1,8 @@
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { createBrokerKind, createGatewayKind } from '../../../src/features/broker/kinds.js';
-import { createRuleKind } from '../../../src/features/rules/kinds.js';
-import { checkResourceKind } from '../../../src/testing/conformance/resource-kind.js';
-import { Plant } from './plant.js';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { createBrokerKind, createGatewayKind } from '../../../src/features/broker/kinds.ts';
+import { createRuleKind } from '../../../src/features/rules/kinds.ts';
+import { checkResourceKind } from '../../../src/testing/conformance/resource-kind.ts';
+import { Plant } from './plant.ts';
 
 const runner = {
   describe,

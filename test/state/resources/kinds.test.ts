@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { Plant } from './plant.js';
+import { Plant } from './plant.ts';
 
 describe('resource kinds', function () {
   this.timeout(120_000);

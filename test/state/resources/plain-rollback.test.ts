@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { setAccountPassword } from '../../../src/state/resources/api/account-password.js';
-import { TenantSite } from '../../cluster/access/tenant-site.js';
-import { Plant } from './plant.js';
+import { setAccountPassword } from '../../../src/state/resources/api/account-password.ts';
+import { TenantSite } from '../../cluster/access/tenant-site.ts';
+import { Plant } from './plant.ts';
 
 describe('a rollback without a revision', () => {
   it('undoes the previous rollback', async () => {

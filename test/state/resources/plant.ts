@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import type { ResourceKind } from '../../../src/host/resource-kind.js';
-import type { NodeReport, ResourceCommit, Resources } from '../../../src/state/resources/api.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import type { ResourceKind } from '../../../src/host/resource-kind.ts';
+import type { NodeReport, ResourceCommit, Resources } from '../../../src/state/resources/api.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 /** Simulated nodes with one registry. Commands go to the node `a`. */
 export class Plant extends SimCluster {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import { readSources } from '../../../src/state/resources/read-sources.js';
-import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
-import { Simulator } from '../../../src/testing/simulator.js';
-import { Plant } from './plant.js';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.ts';
+import { readSources } from '../../../src/state/resources/read-sources.ts';
+import type { StoredResource } from '../../../src/state/resources/stored-resource.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { Plant } from './plant.ts';
 
 const config = (name: string): string => `kind: config\nname: ${name}\nvalue: 1\n`;
 const [a, b] = [config('a'), config('b')];

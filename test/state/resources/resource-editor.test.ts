@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { z } from 'zod';
-import { openDocument } from '../../../src/state/resources/api/open-document.js';
-import { readSources } from '../../../src/state/resources/read-sources.js';
-import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.js';
-import { Plant } from './plant.js';
+import { openDocument } from '../../../src/state/resources/api/open-document.ts';
+import { readSources } from '../../../src/state/resources/read-sources.ts';
+import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.ts';
+import { Plant } from './plant.ts';
 
 const config = (name: string, value: string | number): string => `kind: config\nname: ${name}\nvalue: ${value}\n`;
 const texts = async (plant: Plant, node = 'a'): Promise<string[]> =>

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { findOpening } from '../../../src/host/readiness.js';
-import type { ResourceKind } from '../../../src/host/resource-kind.js';
-import { fillStore } from '../../fill-store.js';
-import { Plant, recordingKind } from './plant.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { findOpening } from '../../../src/host/readiness.ts';
+import type { ResourceKind } from '../../../src/host/resource-kind.ts';
+import { fillStore } from '../../fill-store.ts';
+import { Plant, recordingKind } from './plant.ts';
 
 describe('resources on their nodes', function () {
   this.timeout(120_000);

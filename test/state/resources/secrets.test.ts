@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
-import { read } from '../../../src/config/read.js';
-import { finishNow } from '../../../src/base/time/slices.js';
-import { must } from '../../../src/base/assert.js';
-import { httpLoginFields, jwtLoginFields } from '../../../src/features/broker/logins/login-options.js';
-import { openDocument } from '../../../src/state/resources/api/open-document.js';
-import { readSources } from '../../../src/state/resources/read-sources.js';
-import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.js';
-import { Plant } from './plant.js';
-import { showResource } from '../../../src/state/resources/api/hide-secrets.js';
-import { ruleFields } from '../../../src/features/rules/options.js';
+import { read } from '../../../src/config/read.ts';
+import { finishNow } from '../../../src/base/time/slices.ts';
+import { must } from '../../../src/base/assert.ts';
+import { httpLoginFields, jwtLoginFields } from '../../../src/features/broker/logins/login-options.ts';
+import { openDocument } from '../../../src/state/resources/api/open-document.ts';
+import { readSources } from '../../../src/state/resources/read-sources.ts';
+import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.ts';
+import { Plant } from './plant.ts';
+import { showResource } from '../../../src/state/resources/api/hide-secrets.ts';
+import { ruleFields } from '../../../src/features/rules/options.ts';
 
 const secret = 'the real long secret 1234';
 const account = (key: string): string => `kind: account\nname: e\nkey: ${key}\n`;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const names = Array.from({ length: 10 }, (_, index) => `n${index}`);
 const voters = names.slice(0, 3).map((name) => `${name}:7700`);

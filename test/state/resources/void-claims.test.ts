@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
-import { Plant } from './plant.js';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
+import { Plant } from './plant.ts';
 
 const nodes = ['a', 'b', 'c'];
 

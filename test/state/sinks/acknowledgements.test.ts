@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { key, TenantSite } from '../../cluster/access/tenant-site.js';
+import { readField } from '../../../src/base/errors.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { key, TenantSite } from '../../cluster/access/tenant-site.ts';
 
 const reports = '/device/boiler/*/message/property/report';
 const documents = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../src/base/clock.js';
-import { Beat, beatMs, beatMsMax, beatMsMin } from '../../../src/state/sinks/beat.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { after } from '../../../src/base/clock.ts';
+import { Beat, beatMs, beatMsMax, beatMsMin } from '../../../src/state/sinks/beat.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 function open() {
   const cluster = new SimCluster(1, []);

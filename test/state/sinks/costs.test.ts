@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { headersMax } from '../../../src/base/limits.js';
-import { must } from '../../../src/base/assert.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import type { KeepOutcome } from '../../../src/state/sinks/api.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { beatMs } from '../../../src/state/sinks/beat.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { headersMax } from '../../../src/base/limits.ts';
+import { must } from '../../../src/base/assert.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import type { KeepOutcome } from '../../../src/state/sinks/api.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { beatMs } from '../../../src/state/sinks/beat.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const plant = `

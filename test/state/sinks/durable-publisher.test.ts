@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { readField } from '../../../src/base/errors.js';
-import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import type { KeepOptions } from '../../../src/state/sinks/api.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { reportsScenario } from '../../../src/testing/scenarios/sinks/reports-scenario.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import type { KeepOptions } from '../../../src/state/sinks/api.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { reportsScenario } from '../../../src/testing/scenarios/sinks/reports-scenario.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const passOn = '{ name: pass, from: /in/**, to: /out }';

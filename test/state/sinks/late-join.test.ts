@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { connectAsync, type IDisconnectPacket } from 'mqtt';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { createNode } from '../../../src/node/create-node.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { makeFolder } from '../../io/storage/real-folder.js';
-import { joinTimeoutMs } from '../../patient-join.js';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { createNode } from '../../../src/node/create-node.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { makeFolder } from '../../io/storage/real-folder.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
 
 describe('a new node that learns of the option `copies` after its ports have opened', function () {
   this.timeout(120_000);

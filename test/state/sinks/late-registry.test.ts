@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 describe('the sinks of a node that starts before it knows of a registry', () => {
   it('keep watching the list of lost nodes', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { beatMs } from '../../../src/state/sinks/beat.js';
-import { Linger } from '../../../src/state/sinks/linger.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { beatMs } from '../../../src/state/sinks/beat.ts';
+import { Linger } from '../../../src/state/sinks/linger.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** A node whose batches take `costMs` of CPU time. */
 function createNode({ limitMs = 200, costMs = 5 } = {}) {

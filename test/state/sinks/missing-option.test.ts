@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-replication.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { readinessOf } from '../../../src/host/readiness.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { createGateway } from '../../../src/features/devices/api/gateway.js';
-import { settleLoading } from '../../settle-loading.js';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-replication.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { readinessOf } from '../../../src/host/readiness.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { createGateway } from '../../../src/features/devices/api/gateway.ts';
+import { settleLoading } from '../../settle-loading.ts';
 
 const names = ['a', 'b', 'c'];
 const alone: NodeOptions = { copies: 1, registry: true };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { readField } from '../../../src/base/errors.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const alarm = "kind: rule\nname: hot\nfrom: '/in/{id}'\neach: id\nalarm: { raise: value > 5 }\n";

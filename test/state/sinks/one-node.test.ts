@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
-import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const alone: NodeOptions = { copies: 1, registry: true, seeds: [] };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../src/base/assert.js';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { ReplicaCluster } from '../streams/replica-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { ReplicaCluster } from '../streams/replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const topics = ['/in/**'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { SinkEntry } from '../../../src/state/sinks/sink-entry.js';
-import { SinkIndex } from '../../../src/state/sinks/sink-index.js';
+import type { SinkEntry } from '../../../src/state/sinks/sink-entry.ts';
+import { SinkIndex } from '../../../src/state/sinks/sink-index.ts';
 
 function toEntry(index: number): SinkEntry {
   const partition = { group: 'all', index, count: 4, keyLevels: 3 };

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { Subject } from 'rxjs';
-import { silentLogger } from '../../../src/base/logger.js';
-import type { RegistryEvent } from '../../../src/state/registry/api.js';
-import type { RegistryChange, RegistryEntry } from '../../../src/state/registry/api/registry-backend.js';
-import { entryToPath, entryToText, sinksRoot } from '../../../src/state/sinks/sink-entry.js';
-import { SinkList } from '../../../src/state/sinks/sink-list.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import type { RegistryEvent } from '../../../src/state/registry/api.ts';
+import type { RegistryChange, RegistryEntry } from '../../../src/state/registry/api/registry-backend.ts';
+import { entryToPath, entryToText, sinksRoot } from '../../../src/state/sinks/sink-entry.ts';
+import { SinkList } from '../../../src/state/sinks/sink-list.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('the list of sinks', () => {
   let clock: Simulator;

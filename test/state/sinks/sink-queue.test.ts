@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { tenantWaitingMax } from '../../../src/cluster/access/tenant-waiting.js';
-import { NodeHealth } from '../../../src/host/node-health.js';
-import { Delivery, SinkQueue, type SinkQueueDeps, type TenantScheduling } from '../../../src/state/sinks/sink-queue.js';
-import { Simulator } from '../../../src/testing/simulator.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { tenantWaitingMax } from '../../../src/cluster/access/tenant-waiting.ts';
+import { NodeHealth } from '../../../src/host/node-health.ts';
+import { Delivery, SinkQueue, type SinkQueueDeps, type TenantScheduling } from '../../../src/state/sinks/sink-queue.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 
 function forTenant(given: Partial<TenantScheduling>): TenantScheduling {
   return {

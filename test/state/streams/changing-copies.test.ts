@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 let nodes: ReplicaCluster;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { streams } from '../../../src/state/streams/feature.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { streams } from '../../../src/state/streams/feature.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 let cluster: SimCluster;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { FollowerChoice } from '../../../src/state/streams/replication/follower-choice.js';
-import type { ReplicaStatus } from '../../../src/state/streams/replication/replication-peer.js';
-import type { HeldRow } from '../../../src/state/streams/replication/held-stream.js';
-import { OtherReplicas } from '../../../src/state/streams/replication/other-replicas.js';
-import { type Candidate, isBetterLeader } from '../../../src/state/streams/machine/term-history.js';
+import { FollowerChoice } from '../../../src/state/streams/replication/follower-choice.ts';
+import type { ReplicaStatus } from '../../../src/state/streams/replication/replication-peer.ts';
+import type { HeldRow } from '../../../src/state/streams/replication/held-stream.ts';
+import { OtherReplicas } from '../../../src/state/streams/replication/other-replicas.ts';
+import { type Candidate, isBetterLeader } from '../../../src/state/streams/machine/term-history.ts';
 
 const terms = [{ id: 'term', number: 1, first: 1, home: 'a', copy: 'b' }];
 const row: HeldRow = {

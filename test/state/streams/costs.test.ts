@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.js';
-import { waitMsMax } from '../../../src/state/streams/replication/beat-join.js';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.ts';
+import { waitMsMax } from '../../../src/state/streams/replication/beat-join.ts';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const count = 500;
 

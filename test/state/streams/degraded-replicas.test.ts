@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const three = ['a', 'b', 'c'];
 let nodes: ReplicaCluster;

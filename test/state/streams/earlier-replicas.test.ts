@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { ReplicatedStreams } from '../../../src/state/streams/replication/replicated-streams.js';
-import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { ReplicatedStreams } from '../../../src/state/streams/replication/replicated-streams.ts';
+import { StreamDirectory } from '../../../src/state/streams/stream-directory.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('a stream whose leader runs an earlier release', () => {
   let nodes: ReplicaCluster;

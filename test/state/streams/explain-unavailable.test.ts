@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { streamToLine } from '../../../src/state/streams/commands/stream-lines.js';
-import { streamAccessContract } from '../../../src/state/streams/stream-access.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { fillDisk } from '../../testing/fill-disk.js';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { streamToLine } from '../../../src/state/streams/commands/stream-lines.ts';
+import { streamAccessContract } from '../../../src/state/streams/stream-access.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { fillDisk } from '../../testing/fill-disk.ts';
 
 const names = ['a', 'b', 'c'];
 const options = withReplication(names);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../src/base/logger.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { NodeOptions, StreamSettings } from '../../../src/index.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { NodeOptions, StreamSettings } from '../../../src/index.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const data = { data: 'data' };

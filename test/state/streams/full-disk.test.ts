@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
-import { fillDisk } from '../../testing/fill-disk.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { fillDisk } from '../../testing/fill-disk.ts';
 
 const data = { data: 'data' };
 const accounts = { edge1: 'the key of the first edge' };

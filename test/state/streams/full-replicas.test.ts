@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const count = 12;
 let nodes: ReplicaCluster;

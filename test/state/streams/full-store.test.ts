@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { LogStateStore } from '../../../src/io/storage/state/log-state-store.js';
-import { heldTable } from '../../../src/state/streams/opening/stream-rows.js';
-import { fillStore } from '../../fill-store.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { LogStateStore } from '../../../src/io/storage/state/log-state-store.ts';
+import { heldTable } from '../../../src/state/streams/opening/stream-rows.ts';
+import { fillStore } from '../../fill-store.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 /** Fills the store so far that the rows of its streams are no small table, as with some thousand streams. */
 function fill(nodes: ReplicaCluster, name: string): void {

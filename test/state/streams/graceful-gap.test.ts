@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { StreamGap } from '../../../src/state/streams/api.js';
-import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
+import type { StreamGap } from '../../../src/state/streams/api.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 describe('the gap of a replicated stream after a graceful restart of all nodes @slow', () => {
   for (const order of ['abc', 'bca', 'cab']) {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import * as fc from 'fast-check';
-import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
-import type { RecordBatch } from '../../../src/io/storage/log.js';
-import { hasRecords, RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
-import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
-import { cutBatch } from '../../../src/state/streams/reading/cut-batches.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { startSmallHeaps } from '../../small-heaps.js';
+import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.ts';
+import type { RecordBatch } from '../../../src/io/storage/log.ts';
+import { hasRecords, RecordCursor } from '../../../src/io/storage/machine/record-cursor.ts';
+import { RecordWriter } from '../../../src/io/storage/machine/record-writer.ts';
+import { cutBatch } from '../../../src/state/streams/reading/cut-batches.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { startSmallHeaps } from '../../small-heaps.ts';
 
 /** A number is the size of a value. A negative one stands for removed records. */
 function toBatch(sizes: readonly number[]): RecordBatch {

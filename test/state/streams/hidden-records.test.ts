@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { dataOwnersOf } from '../../../src/host/data-owners.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import type { CommitOptions } from '../../../src/state/resources/api.js';
-import type { SimFile } from '../../../src/testing/sim-file.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { dataOwnersOf } from '../../../src/host/data-owners.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import type { CommitOptions } from '../../../src/state/resources/api.ts';
+import type { SimFile } from '../../../src/testing/sim-file.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 /** Time for a failover, and for each log to apply its limits. */
 const settleMs = 16_000;

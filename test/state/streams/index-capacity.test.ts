@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { ClusterError, readField } from '../../../src/base/errors.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import type { AppendOptions, StreamDefinition } from '../../../src/state/streams/api.js';
-import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { ClusterError, readField } from '../../../src/base/errors.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import type { AppendOptions, StreamDefinition } from '../../../src/state/streams/api.ts';
+import { StreamLeader } from '../../../src/state/streams/stream-leader.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 /** The indexes have capacity for about 150 entries. */
 async function start(definition: StreamDefinition, names = ['a']) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.js';
-import { invariant } from '../../../src/base/assert.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.ts';
+import { invariant } from '../../../src/base/assert.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 /** Two nodes, of which the follower changes its first answer to `open`. */
 async function start(change: (answer: unknown) => unknown): Promise<ReplicaCluster> {

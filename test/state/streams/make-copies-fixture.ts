@@ -1,10 +1,10 @@
 /**
- * Writes the folder of a leader whose stream got three replicas: `npx tsx test/state/streams/make-copies-fixture.ts test/fixtures/stream-copies-format-2`.
+ * Writes the folder of a leader whose stream got three replicas: `node test/state/streams/make-copies-fixture.ts test/fixtures/stream-copies-format-2`.
  * Run it once for each new version of the format, into a new folder.
  */
 import { rmSync } from 'node:fs';
-import { createNode } from '../../../src/node/create-node.js';
-import { makeFolder } from '../../io/storage/real-folder.js';
+import { createNode } from '../../../src/node/create-node.ts';
+import { makeFolder } from '../../io/storage/real-folder.ts';
 
 const folder = process.argv[2];
 if (folder === undefined) throw new Error('give a folder');

@@ -1,8 +1,8 @@
 /**
- * Writes the data folder that stream-formats.test.ts opens: `npx tsx test/state/streams/make-stream-fixture.ts test/fixtures/stream-format-1`. Run it once for
+ * Writes the data folder that stream-formats.test.ts opens: `node test/state/streams/make-stream-fixture.ts test/fixtures/stream-format-1`. Run it once for
  * each new version of a format, into a new folder: what earlier releases wrote stays as it is.
  */
-import { createNode } from '../../../src/node/create-node.js';
+import { createNode } from '../../../src/node/create-node.ts';
 
 const folder = process.argv[2];
 if (folder === undefined) throw new Error('give a folder');

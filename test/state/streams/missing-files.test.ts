@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { SimFile } from '../../../src/testing/sim-file.js';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { SimFile } from '../../../src/testing/sim-file.ts';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const removals = { 'its files': /jobs.*\.segment$/, 'the whole folder': /./ };

@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict';
 import { Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { until } from '../../../bench/harness/clock.js';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
-import type { ClusterError } from '../../../src/base/errors.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
-import type { SharedTable } from '../../../src/cluster/table/api.js';
-import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
-import { VersionMismatches } from '../../../src/cluster/bus/event-version.js';
-import { NodeHealth } from '../../../src/host/node-health.js';
-import { LocalStreams } from '../../../src/state/streams/local-streams.js';
-import { NodeStreams } from '../../../src/state/streams/node-streams.js';
-import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
-import { makeFolder, openRealFolder } from '../../io/storage/real-folder.js';
+import { until } from '../../../bench/harness/clock.ts';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
+import type { ClusterError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
+import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.ts';
+import type { SharedTable } from '../../../src/cluster/table/api.ts';
+import type { DataDirectory } from '../../../src/io/storage/data-directory.ts';
+import { VersionMismatches } from '../../../src/cluster/bus/event-version.ts';
+import { NodeHealth } from '../../../src/host/node-health.ts';
+import { LocalStreams } from '../../../src/state/streams/local-streams.ts';
+import { NodeStreams } from '../../../src/state/streams/node-streams.ts';
+import { StreamDirectory } from '../../../src/state/streams/stream-directory.ts';
+import { makeFolder, openRealFolder } from '../../io/storage/real-folder.ts';
 
 /** A table that no other node reads. */
 const lonelyTable: SharedTable = {

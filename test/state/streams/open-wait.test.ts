@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Streams } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import type { Streams } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('streams.open with wait', () => {
   let sim: SimCluster;

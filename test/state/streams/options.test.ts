@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { toRules, toSettings } from '../../../src/state/streams/consumers/consumer-options.js';
-import { checkDefinition } from '../../../src/state/streams/definition.js';
+import { toRules, toSettings } from '../../../src/state/streams/consumers/consumer-options.ts';
+import { checkDefinition } from '../../../src/state/streams/definition.ts';
 
 describe('the options of streams', () => {
   it('are stored as one canonical string, whatever their units and their order', () => {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
-import type { Log, LogBatch, RecordBatch } from '../../../src/io/storage/log.js';
-import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
-import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
-import { Origins } from '../../../src/state/streams/origins.js';
-import { scanLog } from '../../../src/state/streams/reading/log-scan.js';
-import { createPlaceholder } from '../../../src/state/streams/replication/corruption.js';
-import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
-import { makeFolder, openRealFolder } from '../../io/storage/real-folder.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import type { DataDirectory } from '../../../src/io/storage/data-directory.ts';
+import type { Log, LogBatch, RecordBatch } from '../../../src/io/storage/log.ts';
+import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.ts';
+import { RecordWriter } from '../../../src/io/storage/machine/record-writer.ts';
+import { Origins } from '../../../src/state/streams/origins.ts';
+import { scanLog } from '../../../src/state/streams/reading/log-scan.ts';
+import { createPlaceholder } from '../../../src/state/streams/replication/corruption.ts';
+import { StreamLeader } from '../../../src/state/streams/stream-leader.ts';
+import { makeFolder, openRealFolder } from '../../io/storage/real-folder.ts';
 
 const [north, south, unknown] = ['a'.repeat(32), 'b'.repeat(32), 'c'.repeat(32)];
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hostOf } from '../../../src/host/host-of.js';
-import { type ClusterNode, createNode, type Log, type NodeOptions, type NodeStorage } from '../../../src/index.js';
-import { eventually } from '../../integration/process-fixture.js';
-import { joinTimeoutMs } from '../../patient-join.js';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { type ClusterNode, createNode, type Log, type NodeOptions, type NodeStorage } from '../../../src/index.ts';
+import { eventually } from '../../integration/process-fixture.ts';
+import { joinTimeoutMs } from '../../patient-join.ts';
 
 /** The members of our own logs that the declarations of the package leave out. */
 const internalMembers = new Set<string | symbol>(['keptFrom', 'grace', 'readKept']);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { ClusterError, mayHaveRun } from '../../../src/base/errors.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import type { EventStream, StreamSettings } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { ClusterError, mayHaveRun } from '../../../src/base/errors.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import type { EventStream, StreamSettings } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const data = { data: 'data' };
 let cluster: SimCluster;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { ReadOptions, StreamSettings } from '../../../src/state/streams/api.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import type { ReadOptions, StreamSettings } from '../../../src/state/streams/api.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('a reader that follows a stream while its leader changes', () => {
   const nodes = { current: undefined as ReplicaCluster | undefined };

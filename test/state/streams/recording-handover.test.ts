@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 3);
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { ServiceClient } from '../../../src/cluster/rpc/service-types.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import type { LocalStreams } from '../../../src/state/streams/local-streams.js';
-import { findPackedRecords, type NewRecord } from '../../../src/state/streams/machine/packed-records.js';
-import { RemoteStreams } from '../../../src/state/streams/remote-streams.js';
-import type { SentResult, StreamMethods } from '../../../src/state/streams/stream-contract.js';
-import { streamHandlers } from '../../../src/state/streams/stream-service.js';
+import type { ServiceClient } from '../../../src/cluster/rpc/service-types.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import type { LocalStreams } from '../../../src/state/streams/local-streams.ts';
+import { findPackedRecords, type NewRecord } from '../../../src/state/streams/machine/packed-records.ts';
+import { RemoteStreams } from '../../../src/state/streams/remote-streams.ts';
+import type { SentResult, StreamMethods } from '../../../src/state/streams/stream-contract.ts';
+import { streamHandlers } from '../../../src/state/streams/stream-service.ts';
 
 const head = { source: 'a', id: undefined, key: undefined, edge: undefined, headers: {}, missed: undefined };
 const record: NewRecord = { topic: '/a', head, value: Uint8Array.of(1) };

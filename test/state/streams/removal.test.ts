@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../src/base/text.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { textToBytes } from '../../../src/base/text.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const strict = { copies: 2, strict: true } as const;
 let nodes: ReplicaCluster;

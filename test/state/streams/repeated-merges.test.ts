@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ReplicaCluster } from './replica-cluster.js';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('a replica that merges its records into another leader', () => {
   const names = ['a', 'b', 'c'];

@@ -1,8 +1,8 @@
-import { sleep } from '../../../src/base/time/waiting.js';
-import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import type { AppendReceipt, EventStream, StreamInfo, StreamSettings } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import type { AppendReceipt, EventStream, StreamInfo, StreamSettings } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 /** Simulated nodes with data folders and a registry, and the stream `jobs`. */
 export class ReplicaCluster {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import { SimFile } from '../../../src/testing/sim-file.js';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import { SimFile } from '../../../src/testing/sim-file.ts';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const strictThree = { copies: 3, strict: true } as const;

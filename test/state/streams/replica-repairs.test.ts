@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
-import type { SimFile } from '../../../src/testing/sim-file.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
+import type { SimFile } from '../../../src/testing/sim-file.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const orders = ['order 1', 'order 2', 'order 3', 'order 4', 'order 5'];
 let cluster: SimCluster;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ReplicaCluster } from './replica-cluster.js';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 

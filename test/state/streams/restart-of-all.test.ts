@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.js';
-import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 

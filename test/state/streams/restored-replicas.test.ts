@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { healthOf } from '../../../src/host/node-health.js';
-import { StreamReplica } from '../../../src/state/streams/replication/stream-replica.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { StreamReplica } from '../../../src/state/streams/replication/stream-replica.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c', 'd', 'e'];
 let nodes: ReplicaCluster;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.js';
-import { sleep } from '../../../src/base/time/waiting.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('a strict stream whose followers are both slow', () => {
   let nodes: ReplicaCluster;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('the replicas of a strict stream after a restart of all nodes', () => {
   let nodes: ReplicaCluster;

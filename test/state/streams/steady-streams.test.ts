@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { FollowerChoice } from '../../../src/state/streams/replication/follower-choice.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { FollowerChoice } from '../../../src/state/streams/replication/follower-choice.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('the leader of a stream that has all its followers', () => {
   afterEach(() => mock.restoreAll());

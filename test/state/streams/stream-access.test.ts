@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { checkPatternCount } from '../../../src/state/streams/stream-access.js';
+import { checkPatternCount } from '../../../src/state/streams/stream-access.ts';
 
 describe('patterns and sources from untrusted input', () => {
   const topics = Array.from({ length: 1000 }, (_, at) => `/hall/${at}`);

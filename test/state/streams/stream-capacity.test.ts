@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/base/errors.js';
-import type { StreamDefinition } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { readField } from '../../../src/base/errors.ts';
+import type { StreamDefinition } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const patterns = (count: number, length = 1): string[] =>
   Array.from({ length: count }, (_, index) => `/${'x'.repeat(length)}/${index}`);

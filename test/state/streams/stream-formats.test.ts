@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
-import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { createNode } from '../../../src/node/create-node.js';
-import type { StreamEvent } from '../../../src/state/streams/api.js';
-import { makeFolder } from '../../io/storage/real-folder.js';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { createNode } from '../../../src/node/create-node.ts';
+import type { StreamEvent } from '../../../src/state/streams/api.ts';
+import { makeFolder } from '../../io/storage/real-folder.ts';
 
 describe('streams that an earlier release wrote', () => {
   const disk = makeFolder();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { lastValueFrom } from 'rxjs';
-import type { EventStream, StreamDefinition, StreamGap } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import type { EventStream, StreamDefinition, StreamGap } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('a stream at its limits', () => {
   let cluster: SimCluster;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
-import { metricsToText } from '../../../src/io/metrics/metrics-text.js';
-import { LimitedSeries, type Reading } from '../../../src/state/streams/limited-series.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.ts';
+import { metricsToText } from '../../../src/io/metrics/metrics-text.ts';
+import { LimitedSeries, type Reading } from '../../../src/state/streams/limited-series.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 /** The series whose lines begin with a name, without the prefix. */
 function linesOf(metrics: ProcessMetrics, name: string): readonly string[] {

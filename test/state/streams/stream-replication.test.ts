@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../src/cluster/rpc/contract.js';
-import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { healthyDisk } from '../../../src/testing/sim-disk.js';
+import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
+import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { healthyDisk } from '../../../src/testing/sim-disk.ts';
 
 const data = { data: 'data' };
 let cluster: SimCluster;

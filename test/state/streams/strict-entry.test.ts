@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../src/base/errors.js';
-import type { LogFields } from '../../../src/base/logger.js';
-import type { ReplicationParts } from '../../../src/state/streams/replication/replication-context.js';
-import type { HeldRow } from '../../../src/state/streams/replication/held-stream.js';
-import { StrictEntry } from '../../../src/state/streams/replication/strict-entry.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { ClusterError } from '../../../src/base/errors.ts';
+import type { LogFields } from '../../../src/base/logger.ts';
+import type { ReplicationParts } from '../../../src/state/streams/replication/replication-context.ts';
+import type { HeldRow } from '../../../src/state/streams/replication/held-stream.ts';
+import { StrictEntry } from '../../../src/state/streams/replication/strict-entry.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const replicas = [
   { name: 'a', holder: 'disk of a' },

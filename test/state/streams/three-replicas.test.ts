@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { Pending } from '../../../src/base/pending.js';
-import { healthOf } from '../../../src/host/node-health.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
-import type { ReadOptions, StreamEvent, StreamGap, StreamSettings } from '../../../src/state/streams/api.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { Pending } from '../../../src/base/pending.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import type { ReadOptions, StreamEvent, StreamGap, StreamSettings } from '../../../src/state/streams/api.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 let nodes: ReplicaCluster;
 

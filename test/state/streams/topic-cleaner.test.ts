@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../src/base/logger.js';
-import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
-import type { Log } from '../../../src/io/storage/log.js';
-import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
-import { LogSource } from '../../../src/state/streams/reading/log-source.js';
-import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
-import { makeFolder, openRealFolder, realWaiter } from '../../io/storage/real-folder.js';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.ts';
+import type { Log } from '../../../src/io/storage/log.ts';
+import type { DataDirectory } from '../../../src/io/storage/data-directory.ts';
+import { LogSource } from '../../../src/state/streams/reading/log-source.ts';
+import { StreamLeader } from '../../../src/state/streams/stream-leader.ts';
+import { makeFolder, openRealFolder, realWaiter } from '../../io/storage/real-folder.ts';
 
 const definition = { retention: { eventsPerTopic: 2 } };
 const head = { source: 'a', id: undefined, key: undefined, edge: undefined, headers: {}, missed: undefined };

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../src/base/assert.js';
-import { ClusterError } from '../../../src/base/errors.js';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { HeldStream } from '../../../src/state/streams/replication/held-stream.js';
-import type { DiskBackup } from '../../../src/testing/sim-disk.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { ClusterError } from '../../../src/base/errors.ts';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
+import { HeldStream } from '../../../src/state/streams/replication/held-stream.ts';
+import type { DiskBackup } from '../../../src/testing/sim-disk.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 const key = 'the secret key of the edge';
 const [one, two, three] = ['order 1', 'order 2', 'order 3'] as const;

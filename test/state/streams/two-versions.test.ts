@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { createLogger } from '../../../src/base/logger.js';
-import type { ConsumerOptions, EventStream, StreamSettings } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { createLogger } from '../../../src/base/logger.ts';
+import type { ConsumerOptions, EventStream, StreamSettings } from '../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const dayMs = 86_400_000;
 

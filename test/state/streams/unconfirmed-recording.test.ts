@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.js';
-import { silentLogger } from '../../../src/base/logger.js';
-import { hostOf } from '../../../src/host/host-of.js';
-import { streams } from '../../../src/state/streams/feature.js';
-import { ReplicaCluster } from './replica-cluster.js';
+import { must } from '../../../src/base/assert.ts';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { hostOf } from '../../../src/host/host-of.ts';
+import { streams } from '../../../src/state/streams/feature.ts';
+import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('a leader that is replaced while a recorded event awaits replication', () => {
   it('warns, reports a gap, fails the publisher, and logs no handler error', async () => {

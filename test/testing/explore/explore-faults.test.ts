@@ -8,9 +8,9 @@ import { mock } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gzip, gzipSync } from 'node:zlib';
-import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.js';
-import { exploreFaults, type ProgramTest } from '../../../src/testing/index.js';
-import { plantedMistakes } from './planted-mistakes.js';
+import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.ts';
+import { exploreFaults, type ProgramTest } from '../../../src/testing/index.ts';
+import { plantedMistakes } from './planted-mistakes.ts';
 
 const keptSleep = promisify(setTimeout);
 const echo = defineService('echo', { version: '1.0.0', methods: { say: call<string, string>() } });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { exploreFaults } from '../../../src/testing/index.js';
-import { plantedMistakes } from './planted-mistakes.js';
+import { exploreFaults } from '../../../src/testing/index.ts';
+import { plantedMistakes } from './planted-mistakes.ts';
 
 describe('exploreFaults with planted bugs', function planted() {
   this.timeout(600_000);

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.js';
-import type { ProgramTest, SimWorld } from '../../../src/testing/index.js';
+import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.ts';
+import type { ProgramTest, SimWorld } from '../../../src/testing/index.ts';
 
 export type PlantedProgram = (world: SimWorld, isMended: boolean) => ProgramTest;
 

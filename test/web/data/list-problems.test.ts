@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { listProblems } from '../../../web/data/list-problems.js';
+import { listProblems } from '../../../web/data/list-problems.ts';
 
 const resources = [{ id: 'bridge/up', state: 'failed', running: true, reason: 'refused' }];
 const part = { kind: 'stopped', subject: 'bridge up, part 0', message: 'refused', remedy: 'check it' } as const;

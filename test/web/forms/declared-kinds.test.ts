@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { createDeclaredKinds, declaredKindsFile } from '../../../scripts/forms/declared-kinds.js';
-import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
-import { type Field, formOf, isAllowedInFile } from '../../../src/config/field.js';
-import { declaredKinds } from '../../../web/forms/declared-kinds.js';
-import { findInputKind, type FormSchema, itemSchemaOf, resolveRefs } from '../../../web/forms/form-schema.js';
-import { chooseVariant, findKey } from '../../../web/forms/form-values.js';
-import { sortKinds, describeKind } from '../../../web/views/resources/kind-descriptions.js';
+import { createDeclaredKinds, declaredKindsFile } from '../../../scripts/forms/declared-kinds.ts';
+import { loadDocumentKinds } from '../../../src/cli/file-schemas.ts';
+import { type Field, formOf, isAllowedInFile } from '../../../src/config/field.ts';
+import { declaredKinds } from '../../../web/forms/declared-kinds.ts';
+import { findInputKind, type FormSchema, itemSchemaOf, resolveRefs } from '../../../web/forms/form-schema.ts';
+import { chooseVariant, findKey } from '../../../web/forms/form-values.ts';
+import { sortKinds, describeKind } from '../../../web/views/resources/kind-descriptions.ts';
 
 const parts = resolveRefs(declaredKinds.parts);
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { declaredKinds } from '../../../web/forms/declared-kinds.js';
+import { declaredKinds } from '../../../web/forms/declared-kinds.ts';
 import {
   findInputKind,
   type FormSchema,
   itemSchemaOf,
   resolveRefs,
   nameToLabel,
-} from '../../../web/forms/form-schema.js';
+} from '../../../web/forms/form-schema.ts';
 import {
   createBlankValue,
   chooseAlternative,
@@ -16,11 +16,11 @@ import {
   textToValue,
   withStringsAsWritten,
   withValue,
-} from '../../../web/forms/form-values.js';
-import { completeYaml } from '../../../web/forms/yaml-completion.js';
-import { readTypedYaml, readYaml } from '../../../web/forms/yaml-edit.js';
-import { pathToKey, mapErrorsToFields, renameInYaml } from '../../../web/forms/yaml-positions.js';
-import { listNames, withTenant } from '../../../web/views/resources/resource-form.js';
+} from '../../../web/forms/form-values.ts';
+import { completeYaml } from '../../../web/forms/yaml-completion.ts';
+import { readTypedYaml, readYaml } from '../../../web/forms/yaml-edit.ts';
+import { pathToKey, mapErrorsToFields, renameInYaml } from '../../../web/forms/yaml-positions.ts';
+import { listNames, withTenant } from '../../../web/views/resources/resource-form.ts';
 
 const parts = resolveRefs(declaredKinds.parts);
 const fieldOf = (part: string, name: string): FormSchema => parts[part]?.properties?.[name] ?? {};

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { moveInYaml, type Path, readYaml, setInYaml, valueAt } from '../../../web/forms/yaml-edit.js';
+import { moveInYaml, type Path, readYaml, setInYaml, valueAt } from '../../../web/forms/yaml-edit.ts';
 
 const sample = `# c1
 kind: rule # c2

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type PlotValues, findDots, findValueAt, joinLines, toPlotValues } from '../../../web/ui/chart-lines.js';
+import { type PlotValues, findDots, findValueAt, joinLines, toPlotValues } from '../../../web/ui/chart-lines.ts';
 
 function draw(...lines: readonly (readonly number[])[]): PlotValues[] {
   return toPlotValues(joinLines(lines.map((times) => ({ name: '', points: times.map((ms) => [ms, ms] as const) }))))

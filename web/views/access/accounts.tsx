@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import type { ViewProps } from '../../data/cluster.js';
-import { fieldOf } from '../../forms/form-values.js';
-import { Notice } from '../../ui/basics.js';
-import { isResourcePage, ResourcePage } from '../resources/resource-page.js';
-import { type KindRow, KindTable } from './kind-table.js';
-import { listToText, permissionsToText } from './permissions-text.js';
+import type { ViewProps } from '../../data/cluster.ts';
+import { fieldOf } from '../../forms/form-values.ts';
+import { Notice } from '../../ui/basics.tsx';
+import { isResourcePage, ResourcePage } from '../resources/resource-page.tsx';
+import { type KindRow, KindTable } from './kind-table.tsx';
+import { listToText, permissionsToText } from './permissions-text.ts';
 
 const noLoginWarning =
   'This console asks for no login. With the first account it does, so let that account manage all areas.';

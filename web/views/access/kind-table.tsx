@@ -1,12 +1,12 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { linkTo, parameter, viewName } from '../../data/routing.js';
-import { Card, Link, NextStep, Show } from '../../ui/basics.js';
-import { type Column, Pages, Table } from '../../ui/table.js';
-import { tryParseYaml, splitId } from '../resources/resource-form.js';
-import { DeleteResource } from '../resources/resource-page.js';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { linkTo, parameter, viewName } from '../../data/routing.ts';
+import { Card, Link, NextStep, Show } from '../../ui/basics.tsx';
+import { type Column, Pages, Table } from '../../ui/table.tsx';
+import { tryParseYaml, splitId } from '../resources/resource-form.ts';
+import { DeleteResource } from '../resources/resource-page.tsx';
 
 /** One resource as a row of `KindTable`. */
 export interface KindRow extends ReturnType<typeof splitId> {

@@ -1,4 +1,4 @@
-import { fieldOf, toItems, valueToText } from '../../forms/form-values.js';
+import { fieldOf, toItems, valueToText } from '../../forms/form-values.ts';
 
 /** The permission fields of an account, a role or a token, in display order. Each holds a list of what it allows. */
 const permissionNames = [

@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { linkTo } from '../../data/routing.js';
-import { fieldOf, isRecord, valueToText } from '../../forms/form-values.js';
-import { Badge, Link, NextStep } from '../../ui/basics.js';
-import { isResourcePage, ResourcePage } from '../resources/resource-page.js';
-import { KindTable } from './kind-table.js';
-import { listToText } from './permissions-text.js';
-import { Usage } from './usage.js';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { linkTo } from '../../data/routing.ts';
+import { fieldOf, isRecord, valueToText } from '../../forms/form-values.ts';
+import { Badge, Link, NextStep } from '../../ui/basics.tsx';
+import { isResourcePage, ResourcePage } from '../resources/resource-page.tsx';
+import { KindTable } from './kind-table.tsx';
+import { listToText } from './permissions-text.ts';
+import { Usage } from './usage.tsx';
 
 function quotasToText(quotas: unknown): string {
   const entries = isRecord(quotas) ? Object.entries(quotas) : [];

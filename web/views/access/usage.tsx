@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
-import type { QuotaUse } from '../../../src/host/tenant-part.js';
-import { usageToCells } from '../../../src/state/resources/tenants/usage-days.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { bytesToText, numberToText } from '../../data/format.js';
-import { parameter } from '../../data/routing.js';
-import { saveFile } from '../../data/save-file.js';
-import { Bar, Card, Missing, Show } from '../../ui/basics.js';
-import { Filter } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
+import type { QuotaUse } from '../../../src/host/tenant-part.ts';
+import { usageToCells } from '../../../src/state/resources/tenants/usage-days.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { bytesToText, numberToText } from '../../data/format.ts';
+import { parameter } from '../../data/routing.ts';
+import { saveFile } from '../../data/save-file.ts';
+import { Bar, Card, Missing, Show } from '../../ui/basics.tsx';
+import { Filter } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
 
 /** Maximum number of rows in the usage table. The CSV export has all rows. */
 const shownRowsMax = 200;

@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { post, refresh } from '../../data/api.js';
-import { timeToText } from '../../data/format.js';
-import { Badge, Notice, Text } from '../../ui/basics.js';
-import { Action, type FormValues } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
-import { runOnEach } from '../devices/run-on-each.js';
-import { compareUrgency, findDevice, useLabels, useModels } from './alarm-info.js';
-import { AlarmReason, RuleLink, Subject } from './alarm-parts.js';
-import { MuteAlarm } from './mutes.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
+import { post, refresh } from '../../data/api.ts';
+import { timeToText } from '../../data/format.ts';
+import { Badge, Notice, Text } from '../../ui/basics.tsx';
+import { Action, type FormValues } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
+import { runOnEach } from '../devices/run-on-each.ts';
+import { compareUrgency, findDevice, useLabels, useModels } from './alarm-info.ts';
+import { AlarmReason, RuleLink, Subject } from './alarm-parts.tsx';
+import { MuteAlarm } from './mutes.tsx';
 
 const noteFields = [{ name: 'note', label: 'Note' }];
 

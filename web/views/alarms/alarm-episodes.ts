@@ -3,9 +3,9 @@
  * and alarms, has one entry for each change of an alarm, such as `raised`, `seen` (acknowledged) or `cleared`. This
  * file merges the entries of each alarm into one *episode*, which is one row of the table.
  */
-import { readField } from '../../../src/base/errors.js';
-import type { HistoryEntry } from '../../../src/features/history/api.js';
-import { type AlarmReading, alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
+import { readField } from '../../../src/base/errors.ts';
+import type { HistoryEntry } from '../../../src/features/history/api.ts';
+import { type AlarmReading, alarmSeverities } from '../../../src/features/rules/api/rule-state.ts';
 
 /** One alarm from its raise to its end, reconstructed from the timeline entries that were loaded. */
 export interface Episode {

@@ -4,16 +4,16 @@
  * of its properties.
  */
 import { useRef } from 'preact/hooks';
-import { alarmToDevice } from '../../../src/cluster/access/alarm-device.js';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { type Alarm, type AlarmPage, alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
-import { address } from '../../data/addresses.js';
-import { get, type Loaded, useApi } from '../../data/api.js';
-import { canRead } from '../../data/session.js';
-import { useLoad } from '../../data/use-load.js';
-import { runOnEach } from '../devices/run-on-each.js';
+import { alarmToDevice } from '../../../src/cluster/access/alarm-device.ts';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { type Alarm, type AlarmPage, alarmSeverities } from '../../../src/features/rules/api/rule-state.ts';
+import { address } from '../../data/addresses.ts';
+import { get, type Loaded, useApi } from '../../data/api.ts';
+import { canRead } from '../../data/session.ts';
+import { useLoad } from '../../data/use-load.ts';
+import { runOnEach } from '../devices/run-on-each.ts';
 
 /** Returns the `product/id` of the alarm's device, or `undefined` if the alarm does not belong to a device. */
 export function findDevice(alarm: Alarm): string | undefined {

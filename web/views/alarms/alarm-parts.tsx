@@ -3,20 +3,20 @@
  * was raised.
  */
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
 import {
   addsToReason,
   type AlarmCause,
   findReasonText,
   findValueText,
-} from '../../../src/features/rules/api/alarm-value.js';
-import { hasFields } from '../../../src/base/value-paths.js';
-import { toVisible } from '../../data/format.js';
-import { linkTo } from '../../data/routing.js';
-import { Link, Text, Value } from '../../ui/basics.js';
-import { findOwn, titleOf, valueWithUnit } from '../devices/model-values.js';
-import type { DeviceCaption } from './alarm-info.js';
+} from '../../../src/features/rules/api/alarm-value.ts';
+import { hasFields } from '../../../src/base/value-paths.ts';
+import { toVisible } from '../../data/format.ts';
+import { linkTo } from '../../data/routing.ts';
+import { Link, Text, Value } from '../../ui/basics.tsx';
+import { findOwn, titleOf, valueWithUnit } from '../devices/model-values.ts';
+import type { DeviceCaption } from './alarm-info.ts';
 
 /** Filter of an alarm list. An empty field matches all alarms. */
 export interface AlarmFilter {

@@ -1,19 +1,19 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { numberToText } from '../../data/format.js';
-import { linkTo, linkWith, parameter } from '../../data/routing.js';
-import { Card, NextStep, Show } from '../../ui/basics.js';
-import { type FieldProps, Filter } from '../../ui/forms.js';
-import { Pages } from '../../ui/table.js';
-import { ActiveAlarms } from './active-alarms.js';
-import type { AlarmFilter } from './alarm-parts.js';
-import { Mutes } from './mutes.js';
-import { PastAlarms } from './past-alarms.js';
-import { Receivers } from './receivers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { alarmSeverities } from '../../../src/features/rules/api/rule-state.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { numberToText } from '../../data/format.ts';
+import { linkTo, linkWith, parameter } from '../../data/routing.ts';
+import { Card, NextStep, Show } from '../../ui/basics.tsx';
+import { type FieldProps, Filter } from '../../ui/forms.tsx';
+import { Pages } from '../../ui/table.tsx';
+import { ActiveAlarms } from './active-alarms.tsx';
+import type { AlarmFilter } from './alarm-parts.tsx';
+import { Mutes } from './mutes.tsx';
+import { PastAlarms } from './past-alarms.tsx';
+import { Receivers } from './receivers.tsx';
 
 const fields: readonly FieldProps[] = [
   { name: 'device', label: 'Device', hint: 'product/id' },

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';
-import type { Loaded } from '../../data/api.js';
-import { linkTo } from '../../data/routing.js';
-import { Card, Show } from '../../ui/basics.js';
-import { ActiveAlarms } from './active-alarms.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { AlarmPage } from '../../../src/features/rules/api/rule-state.ts';
+import type { Loaded } from '../../data/api.ts';
+import { linkTo } from '../../data/routing.ts';
+import { Card, Show } from '../../ui/basics.tsx';
+import { ActiveAlarms } from './active-alarms.tsx';
 
 /** The active alarms on the page of a device. It shows nothing to a session that may not see alarms. */
 export function DeviceAlarms({

@@ -4,14 +4,14 @@
  */
 
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
-import { timeToText } from '../../data/format.js';
-import { Card, Show } from '../../ui/basics.js';
-import { Action, type FieldProps, type FormValues } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
-import { RuleLink, Subject } from './alarm-parts.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { address } from '../../data/addresses.ts';
+import { post, useApi } from '../../data/api.ts';
+import { timeToText } from '../../data/format.ts';
+import { Card, Show } from '../../ui/basics.tsx';
+import { Action, type FieldProps, type FormValues } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
+import { RuleLink, Subject } from './alarm-parts.tsx';
 
 const hoursByDurationLabel: Readonly<Record<string, number>> = {
   '15 minutes': 0.25,

@@ -1,19 +1,19 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { durationToText, timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Badge, NextStep, Notice, Show } from '../../ui/basics.js';
-import { Pages, Table } from '../../ui/table.js';
-import { HistoryNotes } from '../history/history-notes.js';
-import { findHistory, joinNames } from '../history/history-series.js';
-import { NoHistory } from '../history/no-history.js';
-import { RangeBar, readRange } from '../history/range-bar.js';
-import { spanToRange } from '../history/time-range.js';
-import { entriesToEpisodes, type Episode } from './alarm-episodes.js';
-import { useLabels, useModels } from './alarm-info.js';
-import { type AlarmFilter, AlarmReason, RuleLink, Subject } from './alarm-parts.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { durationToText, timeToText } from '../../data/format.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Badge, NextStep, Notice, Show } from '../../ui/basics.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
+import { HistoryNotes } from '../history/history-notes.tsx';
+import { findHistory, joinNames } from '../history/history-series.ts';
+import { NoHistory } from '../history/no-history.tsx';
+import { RangeBar, readRange } from '../history/range-bar.tsx';
+import { spanToRange } from '../history/time-range.ts';
+import { entriesToEpisodes, type Episode } from './alarm-episodes.ts';
+import { useLabels, useModels } from './alarm-info.ts';
+import { type AlarmFilter, AlarmReason, RuleLink, Subject } from './alarm-parts.tsx';
 
 const defaultRange = '24h';
 /** Number of timeline entries per page. */

@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
-import { linkTo } from '../../data/routing.js';
-import { Badge, Card, Link, Losses, NextStep, Notice, Show } from '../../ui/basics.js';
-import { Action } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { address } from '../../data/addresses.ts';
+import { post, useApi } from '../../data/api.ts';
+import { linkTo } from '../../data/routing.ts';
+import { Badge, Card, Link, Losses, NextStep, Notice, Show } from '../../ui/basics.tsx';
+import { Action } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
 
 /**
  * The Receivers list of the Alarms page. A receiver sends alarms to a mailbox, a webhook or a chat, and queues its

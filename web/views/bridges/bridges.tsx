@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
-import type { BridgeInfo } from '../../../src/features/bridges/api.js';
-import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { numberToText, sumOf } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Badge, Card, Code, Figures, Losses, NextStep, Show } from '../../ui/basics.js';
-import { Action } from '../../ui/forms.js';
-import { Pages, Table } from '../../ui/table.js';
+import type { BridgeInfo } from '../../../src/features/bridges/api.ts';
+import { address } from '../../data/addresses.ts';
+import { post, useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { numberToText, sumOf } from '../../data/format.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Badge, Card, Code, Figures, Losses, NextStep, Show } from '../../ui/basics.tsx';
+import { Action } from '../../ui/forms.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
 
 /**
  * The Bridges page of the console, with one card for each bridge. A bridge carries events to another system, such as a

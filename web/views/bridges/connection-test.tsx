@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ConnectionTest as Result } from '../../../src/host/resource-kind.js';
-import { post } from '../../data/api.js';
-import { Notice } from '../../ui/basics.js';
-import { useWork } from '../../ui/forms.js';
+import type { ConnectionTest as Result } from '../../../src/host/resource-kind.ts';
+import { post } from '../../data/api.ts';
+import { Notice } from '../../ui/basics.tsx';
+import { useWork } from '../../ui/forms.tsx';
 
 function resultToText({ server, node, isReached, note, tookMs }: Result): string {
   const outcome = isReached

@@ -5,14 +5,14 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { refresh } from '../../data/api.js';
-import { numberToText } from '../../data/format.js';
-import { saveFile } from '../../data/save-file.js';
-import { Notice, Text } from '../../ui/basics.js';
-import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
-import { countToText, Modal } from './parts.js';
-import { failuresInRowMax, type Progress, runOnEach } from './run-on-each.js';
+import { refresh } from '../../data/api.ts';
+import { numberToText } from '../../data/format.ts';
+import { saveFile } from '../../data/save-file.ts';
+import { Notice, Text } from '../../ui/basics.tsx';
+import { type FormValues, onSubmit, useWork } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
+import { countToText, Modal } from './parts.tsx';
+import { failuresInRowMax, type Progress, runOnEach } from './run-on-each.ts';
 
 /** Returns a signal that aborts when the component unmounts or when `stop` is called. */
 export function useStop(): { readonly signal: AbortSignal; readonly stop: () => void } {

@@ -1,6 +1,6 @@
-import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.js';
-import { address } from '../../data/addresses.js';
-import { get, post } from '../../data/api.js';
+import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.ts';
+import { address } from '../../data/addresses.ts';
+import { get, post } from '../../data/api.ts';
 
 /** Whether the cluster knows the device: it was registered, has connected, or has queued commands. */
 export function isKnownDevice({ registered, state, node, kept: queuedCommands }: DeviceInfo): boolean {

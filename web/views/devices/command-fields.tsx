@@ -5,13 +5,13 @@
  */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { CommandModel, ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import type { PostEndpoints } from '../../data/addresses.js';
-import { toVisible } from '../../data/format.js';
-import type { FormValues } from '../../ui/forms.js';
-import { ModelField } from './model-field.js';
-import { findOwn, readModelField, titleOf } from './model-values.js';
-import { SelectField, Labelled } from './parts.js';
+import type { CommandModel, ProductModel, ValueModel } from '../../../src/features/devices/api/product.ts';
+import type { PostEndpoints } from '../../data/addresses.ts';
+import { toVisible } from '../../data/format.ts';
+import type { FormValues } from '../../ui/forms.tsx';
+import { ModelField } from './model-field.tsx';
+import { findOwn, readModelField, titleOf } from './model-values.ts';
+import { SelectField, Labelled } from './parts.tsx';
 
 const anyValueModel: ValueModel = { type: 'any' };
 /**

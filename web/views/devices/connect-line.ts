@@ -1,8 +1,8 @@
 /** Builds the `mosquitto_pub` command line with which a user can send a test report as a device. */
-import { findTenant, toLoginName } from '../../../src/base/tenant-names.js';
-import type { ListenerLogin } from '../../../src/features/devices/api/device-listeners.js';
-import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
-import type { FleetListeners } from '../../../src/features/devices/fleet-operations.js';
+import { findTenant, toLoginName } from '../../../src/base/tenant-names.ts';
+import type { ListenerLogin } from '../../../src/features/devices/api/device-listeners.ts';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.ts';
+import type { FleetListeners } from '../../../src/features/devices/fleet-operations.ts';
 
 /** An address at which a node accepts MQTT devices, with the name of that node. */
 export type Listener = FleetListeners['listeners'][number];

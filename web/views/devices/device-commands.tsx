@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeviceCommandResult } from '../../../src/features/devices/api.js';
-import type { CommandModel } from '../../../src/features/devices/api/product.js';
-import { post } from '../../data/api.js';
-import { timeToText, toVisible } from '../../data/format.js';
-import { Card, Notice, Text } from '../../ui/basics.js';
-import { Action, Dialog } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
-import { AnyCommandFields, CommandFields, readAnyCommand, readCommand } from './command-fields.js';
-import type { DeviceProps } from './device-values.js';
-import { findOwn, limitsToText, titleOf, valueWithUnit } from './model-values.js';
-import { DialogButton, Titled } from './parts.js';
+import type { DeviceCommandResult } from '../../../src/features/devices/api.ts';
+import type { CommandModel } from '../../../src/features/devices/api/product.ts';
+import { post } from '../../data/api.ts';
+import { timeToText, toVisible } from '../../data/format.ts';
+import { Card, Notice, Text } from '../../ui/basics.tsx';
+import { Action, Dialog } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
+import { AnyCommandFields, CommandFields, readAnyCommand, readCommand } from './command-fields.tsx';
+import type { DeviceProps } from './device-values.tsx';
+import { findOwn, limitsToText, titleOf, valueWithUnit } from './model-values.ts';
+import { DialogButton, Titled } from './parts.tsx';
 
 function QueuedCommand({
   device,

@@ -1,17 +1,17 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { DeviceInfo } from '../../../src/features/devices/api.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { FleetListeners } from '../../../src/features/devices/fleet-operations.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { Card, NextStep, Notice, Show } from '../../ui/basics.js';
-import { useWork } from '../../ui/forms.js';
-import { findLogin, hasJsonTopic, hostOf, type Listener, type Sender, toConnectLine } from './connect-line.js';
-import { freshPasswords } from './entry-dialogs.js';
-import { sampleReport } from './model-values.js';
-import { Labelled } from './parts.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { DeviceInfo } from '../../../src/features/devices/api.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { FleetListeners } from '../../../src/features/devices/fleet-operations.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { Card, NextStep, Notice, Show } from '../../ui/basics.tsx';
+import { useWork } from '../../ui/forms.tsx';
+import { findLogin, hasJsonTopic, hostOf, type Listener, type Sender, toConnectLine } from './connect-line.ts';
+import { freshPasswords } from './entry-dialogs.tsx';
+import { sampleReport } from './model-values.ts';
+import { Labelled } from './parts.tsx';
 
 interface ConnectProps {
   readonly info: DeviceInfo;

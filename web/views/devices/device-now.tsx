@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
-import { keyToPath, leavesOf } from '../../../src/base/value-paths.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { timeToText } from '../../data/format.js';
-import { Badge, Text } from '../../ui/basics.js';
-import { listAlarmedProperties, putFirst } from '../history/chart-marks.js';
-import { describeProperty } from '../history/history-series.js';
-import { findOwn, valueToText } from './model-values.js';
+import { keyToPath, leavesOf } from '../../../src/base/value-paths.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { findReasonText } from '../../../src/features/rules/api/alarm-value.ts';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
+import { timeToText } from '../../data/format.ts';
+import { Badge, Text } from '../../ui/basics.tsx';
+import { listAlarmedProperties, putFirst } from '../history/chart-marks.ts';
+import { describeProperty } from '../history/history-series.ts';
+import { findOwn, valueToText } from './model-values.ts';
 
 /** Limits that make the summary fit the first screen of a phone. The cards below it show all alarms and values. */
 const [alarmsMax, valuesMax] = [3, 6];

@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
-import type { DeviceInfo } from '../../../src/features/devices/api.js';
-import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import { address } from '../../data/addresses.js';
-import { type Loaded, post, useApi } from '../../data/api.js';
-import { timeToText, toVisible } from '../../data/format.js';
-import { Card, Notice, Show, Text, Value } from '../../ui/basics.js';
-import { Dialog, type FormValues } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
-import { AnyValueFields, readAnyValue } from './command-fields.js';
-import { ModelField } from './model-field.js';
-import { findOwn, readModelField, titleOf, valueWithUnit } from './model-values.js';
-import { SelectField, DialogButton, Titled, DesiredBadge } from './parts.js';
+import type { DeviceInfo } from '../../../src/features/devices/api.ts';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.ts';
+import { address } from '../../data/addresses.ts';
+import { type Loaded, post, useApi } from '../../data/api.ts';
+import { timeToText, toVisible } from '../../data/format.ts';
+import { Card, Notice, Show, Text, Value } from '../../ui/basics.tsx';
+import { Dialog, type FormValues } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
+import { AnyValueFields, readAnyValue } from './command-fields.tsx';
+import { ModelField } from './model-field.tsx';
+import { findOwn, readModelField, titleOf, valueWithUnit } from './model-values.ts';
+import { SelectField, DialogButton, Titled, DesiredBadge } from './parts.tsx';
 
 /** Props shared by the cards on a device's page. */
 export interface DeviceProps {

@@ -1,27 +1,27 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
-import type { DeviceTablePage } from '../../../src/features/devices/fleet-operations.js';
-import { address } from '../../data/addresses.js';
-import { type Loaded, useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { linkTo, linkWith, parameter } from '../../data/routing.js';
-import { Card, NextStep, Notice, Show } from '../../ui/basics.js';
-import { Filter } from '../../ui/forms.js';
-import { lazy } from '../../ui/lazy.js';
-import { Pages, Table } from '../../ui/table.js';
-import { useActiveAlarms } from '../alarms/alarm-info.js';
-import { mayAddDevices } from './device-scope.js';
-import { Device } from './device.js';
-import { AddDialog } from './entry-dialogs.js';
-import { ExportDialog, type ListFilter } from './export-dialog.js';
-import { ColumnsDialog, findPropertyColumns, listRequestedProperties, listColumns } from './list-columns.js';
-import { DialogButton, StateFigures } from './parts.js';
-import { SelectionBar } from './selection.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.ts';
+import type { DeviceTablePage } from '../../../src/features/devices/fleet-operations.ts';
+import { address } from '../../data/addresses.ts';
+import { type Loaded, useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { linkTo, linkWith, parameter } from '../../data/routing.ts';
+import { Card, NextStep, Notice, Show } from '../../ui/basics.tsx';
+import { Filter } from '../../ui/forms.tsx';
+import { lazy } from '../../ui/lazy.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
+import { useActiveAlarms } from '../alarms/alarm-info.ts';
+import { mayAddDevices } from './device-scope.ts';
+import { Device } from './device.tsx';
+import { AddDialog } from './entry-dialogs.tsx';
+import { ExportDialog, type ListFilter } from './export-dialog.tsx';
+import { ColumnsDialog, findPropertyColumns, listRequestedProperties, listColumns } from './list-columns.tsx';
+import { DialogButton, StateFigures } from './parts.tsx';
+import { SelectionBar } from './selection.tsx';
 
-const ImportDialog = lazy(async () => (await import('./import-dialog.js')).ImportDialog);
+const ImportDialog = lazy(async () => (await import('./import-dialog.tsx')).ImportDialog);
 
 interface ListProps {
   readonly session: SessionInfo;

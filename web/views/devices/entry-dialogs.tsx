@@ -6,20 +6,20 @@
  */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.js';
-import { findDisplayName, listOtherLabels, toNameLabel } from '../../../src/features/devices/api/display-name.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { refToName } from '../../../src/features/devices/directory/device-name.js';
-import { address } from '../../data/addresses.js';
-import { get, post } from '../../data/api.js';
-import { linkTo } from '../../data/routing.js';
-import { Dialog, type FormValues } from '../../ui/forms.js';
-import { changeDevice } from './change-device.js';
-import { checkInScope, type DeviceScope } from './device-scope.js';
-import { generateSecret, findChanges, type Pair, readSetting, settingsToPairs } from './entry-changes.js';
-import { ModelField } from './model-field.js';
-import { listTypedSettings, readModelField, toFieldKey } from './model-values.js';
-import { SelectField, Labelled, AutocompleteField } from './parts.js';
+import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.ts';
+import { findDisplayName, listOtherLabels, toNameLabel } from '../../../src/features/devices/api/display-name.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { refToName } from '../../../src/features/devices/directory/device-name.ts';
+import { address } from '../../data/addresses.ts';
+import { get, post } from '../../data/api.ts';
+import { linkTo } from '../../data/routing.ts';
+import { Dialog, type FormValues } from '../../ui/forms.tsx';
+import { changeDevice } from './change-device.ts';
+import { checkInScope, type DeviceScope } from './device-scope.ts';
+import { generateSecret, findChanges, type Pair, readSetting, settingsToPairs } from './entry-changes.ts';
+import { ModelField } from './model-field.tsx';
+import { listTypedSettings, readModelField, toFieldKey } from './model-values.ts';
+import { SelectField, Labelled, AutocompleteField } from './parts.tsx';
 
 /**
  * Passwords that were just set, by device. The connect command shows the password until the user leaves the device's

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ExportedDevice } from '../../../src/features/devices/api.js';
-import { address } from '../../data/addresses.js';
-import { get } from '../../data/api.js';
-import { saveFile } from '../../data/save-file.js';
-import { Notice } from '../../ui/basics.js';
-import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
-import { useStop } from './bulk-work.js';
-import { SelectField, countToText, Modal } from './parts.js';
+import type { ExportedDevice } from '../../../src/features/devices/api.ts';
+import { address } from '../../data/addresses.ts';
+import { get } from '../../data/api.ts';
+import { saveFile } from '../../data/save-file.ts';
+import { Notice } from '../../ui/basics.tsx';
+import { type FormValues, onSubmit, useWork } from '../../ui/forms.tsx';
+import { useStop } from './bulk-work.tsx';
+import { SelectField, countToText, Modal } from './parts.tsx';
 
 /**
  * The filter of the device list, as read from the URL. An empty field matches all devices. `wanted` selects by whether
@@ -37,7 +37,7 @@ export function ExportDialog({
   const { signal } = useStop();
   const [note, setNote] = useState('');
   const save = async ({ format = 'csv' }: FormValues): Promise<void> => {
-    const { DeviceTable, toJsonLine } = await import('../../../src/features/devices/commands/device-table.js');
+    const { DeviceTable, toJsonLine } = await import('../../../src/features/devices/commands/device-table.ts');
     const devices: ExportedDevice[] = [];
     const lastSelectedName = only && [...only].toSorted().at(-1);
     // The state or labels of a selected device may have changed since it was selected, so filter by name only.

@@ -1,17 +1,17 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { DevicePutTrial } from '../../../src/features/devices/api.js';
-import { columnsToText } from '../../../src/features/devices/commands/device-columns.js';
-import { address } from '../../data/addresses.js';
-import { get, type Loaded, messageOf, post } from '../../data/api.js';
-import { bytesToText, numberToText } from '../../data/format.js';
-import { Notice, Show, Text } from '../../ui/basics.js';
-import { Table } from '../../ui/table.js';
-import { BulkWork } from './bulk-work.js';
-import { checkInScope, type DeviceScope } from './device-scope.js';
-import { fileBytesMax, type ImportPlan, type ImportRow, readImportPlan } from './import-plan.js';
-import { Chips, countToText, Labelled, Modal } from './parts.js';
-import { runOnEach } from './run-on-each.js';
+import type { DevicePutTrial } from '../../../src/features/devices/api.ts';
+import { columnsToText } from '../../../src/features/devices/commands/device-columns.ts';
+import { address } from '../../data/addresses.ts';
+import { get, type Loaded, messageOf, post } from '../../data/api.ts';
+import { bytesToText, numberToText } from '../../data/format.ts';
+import { Notice, Show, Text } from '../../ui/basics.tsx';
+import { Table } from '../../ui/table.tsx';
+import { BulkWork } from './bulk-work.tsx';
+import { checkInScope, type DeviceScope } from './device-scope.ts';
+import { fileBytesMax, type ImportPlan, type ImportRow, readImportPlan } from './import-plan.ts';
+import { Chips, countToText, Labelled, Modal } from './parts.tsx';
+import { runOnEach } from './run-on-each.ts';
 
 /** The dry-run result of one row. `note` lists the fields that would change, or says why the row is refused. */
 interface DryRunRow extends Partial<ImportRow> {

@@ -2,13 +2,13 @@
  * Parses a CSV or JSON lines file of devices in the browser, for the console's Import dialog. Each valid row yields a
  * device name and the entry to store for it: its labels, settings and secrets. Nothing is sent to the cluster here.
  */
-import { errorText, withoutCode } from '../../../src/base/errors.js';
-import type { DeviceEntry } from '../../../src/features/devices/api.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { Column } from '../../../src/features/devices/commands/device-columns.js';
-import { type DeviceFile, readDeviceFile } from '../../../src/features/devices/commands/read-device-file.js';
-import { SettingTypoDetector } from '../../../src/features/devices/commands/setting-cells.js';
-import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
+import { errorText, withoutCode } from '../../../src/base/errors.ts';
+import type { DeviceEntry } from '../../../src/features/devices/api.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { Column } from '../../../src/features/devices/commands/device-columns.ts';
+import { type DeviceFile, readDeviceFile } from '../../../src/features/devices/commands/read-device-file.ts';
+import { SettingTypoDetector } from '../../../src/features/devices/commands/setting-cells.ts';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.ts';
 
 /** A row that can be imported. */
 export interface ImportRow {

@@ -4,21 +4,21 @@
  * single column summarizes the first few values of each device.
  */
 import type { VNode } from 'preact';
-import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.js';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
-import type { DeviceTableRow } from '../../../src/features/devices/fleet-operations.js';
-import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';
-import type { Loaded } from '../../data/api.js';
-import { timeToText } from '../../data/format.js';
-import { linkTo, linkWith, parameter, viewName } from '../../data/routing.js';
-import { Badge, Link, Text } from '../../ui/basics.js';
-import { Dialog, type FormValues } from '../../ui/forms.js';
-import type { Column } from '../../ui/table.js';
-import { compareUrgency, findDevice } from '../alarms/alarm-info.js';
-import { joinNames, splitNames } from '../history/history-series.js';
-import { findOwn, labelOf, titleOf, valueToText, valueWithUnit } from './model-values.js';
-import { Chips, StateBadge, CheckboxField, DesiredBadge } from './parts.js';
+import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.ts';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.ts';
+import type { DeviceTableRow } from '../../../src/features/devices/fleet-operations.ts';
+import type { AlarmPage } from '../../../src/features/rules/api/rule-state.ts';
+import type { Loaded } from '../../data/api.ts';
+import { timeToText } from '../../data/format.ts';
+import { linkTo, linkWith, parameter, viewName } from '../../data/routing.ts';
+import { Badge, Link, Text } from '../../ui/basics.tsx';
+import { Dialog, type FormValues } from '../../ui/forms.tsx';
+import type { Column } from '../../ui/table.tsx';
+import { compareUrgency, findDevice } from '../alarms/alarm-info.ts';
+import { joinNames, splitNames } from '../history/history-series.ts';
+import { findOwn, labelOf, titleOf, valueToText, valueWithUnit } from './model-values.ts';
+import { Chips, StateBadge, CheckboxField, DesiredBadge } from './parts.tsx';
 
 const [defaultColumnCount, columnsMax, summaryValuesMax] = [4, 12, 3];
 

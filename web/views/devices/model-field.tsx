@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import type { ValueModel } from '../../../src/features/devices/api/product.js';
-import { toVisible } from '../../data/format.js';
-import { Text } from '../../ui/basics.js';
-import { choicesOf, findOwn, labelOf, limitsToText, sampleOf, titleOf, toFieldKey } from './model-values.js';
-import { Labelled } from './parts.js';
+import type { ValueModel } from '../../../src/features/devices/api/product.ts';
+import { toVisible } from '../../data/format.ts';
+import { Text } from '../../ui/basics.tsx';
+import { choicesOf, findOwn, labelOf, limitsToText, sampleOf, titleOf, toFieldKey } from './model-values.ts';
+import { Labelled } from './parts.tsx';
 
 interface ModelFieldProps {
   /** Name of the input in the form. Pass the same key to `readModelField`. */

@@ -3,9 +3,9 @@
  * properties, commands, events and settings of a kind of device, and a `ValueModel` gives the type, limits, title and
  * unit of one value. The file also generates sample values, for input hints and test reports.
  */
-import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import { unitToText } from '../../../src/features/devices/api/unit-text.js';
-import { readingToText, timeToText } from '../../data/format.js';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.ts';
+import { unitToText } from '../../../src/features/devices/api/unit-text.ts';
+import { readingToText, timeToText } from '../../data/format.ts';
 
 /** Reads an own property. The name comes from outside, so it could be an inherited one such as `constructor`. */
 export function findOwn<T>(fields: Readonly<Record<string, T>> | undefined, name: string): T | undefined {

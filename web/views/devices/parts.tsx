@@ -4,9 +4,9 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { DeviceInfo } from '../../../src/features/devices/api.js';
-import { toVisible } from '../../data/format.js';
-import { Badge, Figures, Link, Text } from '../../ui/basics.js';
+import type { DeviceInfo } from '../../../src/features/devices/api.ts';
+import { toVisible } from '../../data/format.ts';
+import { Badge, Figures, Link, Text } from '../../ui/basics.tsx';
 
 /**
  * A button that opens a dialog. `name` extends its accessible label, to distinguish it from the same button in other

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { address } from '../../data/addresses.js';
-import { get, messageOf, useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Card, Link, NextStep, Notice, Show } from '../../ui/basics.js';
-import { Pages, Table } from '../../ui/table.js';
-import { Product } from './product.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { address } from '../../data/addresses.ts';
+import { get, messageOf, useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Card, Link, NextStep, Notice, Show } from '../../ui/basics.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
+import { Product } from './product.tsx';
 
 const rowsMax = 20;
 

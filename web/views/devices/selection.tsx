@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
-import { address } from '../../data/addresses.js';
-import { get, post } from '../../data/api.js';
-import { numberToText } from '../../data/format.js';
-import { linkTo } from '../../data/routing.js';
-import { Notice } from '../../ui/basics.js';
-import { useWork } from '../../ui/forms.js';
-import { devicesMax, joinNames } from '../history/history-series.js';
-import { type BulkAction, BulkDialog, useStop } from './bulk-work.js';
-import { changeDevice } from './change-device.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.ts';
+import { address } from '../../data/addresses.ts';
+import { get, post } from '../../data/api.ts';
+import { numberToText } from '../../data/format.ts';
+import { linkTo } from '../../data/routing.ts';
+import { Notice } from '../../ui/basics.tsx';
+import { useWork } from '../../ui/forms.tsx';
+import { devicesMax, joinNames } from '../history/history-series.ts';
+import { type BulkAction, BulkDialog, useStop } from './bulk-work.tsx';
+import { changeDevice } from './change-device.ts';
 import {
   AnyCommandFields,
   AnyValueFields,
@@ -18,9 +18,9 @@ import {
   hasChoice,
   readAnyCommand,
   readAnyValue,
-} from './command-fields.js';
-import { type ListFilter, ExportDialog } from './export-dialog.js';
-import { countToText, DialogButton, AutocompleteField, CheckboxField } from './parts.js';
+} from './command-fields.tsx';
+import { type ListFilter, ExportDialog } from './export-dialog.tsx';
+import { countToText, DialogButton, AutocompleteField, CheckboxField } from './parts.tsx';
 
 const selectedMax = 200_000;
 

@@ -3,10 +3,10 @@
  * missing, and a mark for each alarm, with its time span and the limit that was crossed. It also moves
  * the properties with alarms to the front.
  */
-import type { HistoryAggregate } from '../../../src/features/history/api.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import type { AlarmMark, Span } from '../../ui/chart-lines.js';
-import type { Episode } from '../alarms/alarm-episodes.js';
+import type { HistoryAggregate } from '../../../src/features/history/api.ts';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
+import type { AlarmMark, Span } from '../../ui/chart-lines.ts';
+import type { Episode } from '../alarms/alarm-episodes.ts';
 
 /** An active or a past alarm. */
 export type ChartAlarm = Pick<Episode, 'rule' | 'key' | 'raisedMs' | 'endedMs' | 'readings'>;

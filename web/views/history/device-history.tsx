@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { HistoryCharts } from './history-charts.js';
-import { joinNames } from './history-series.js';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { HistoryCharts } from './history-charts.tsx';
+import { joinNames } from './history-series.ts';
 
 /**
  * The charts on the page of a device. They read the URL parameters `from`, `range`, `to`, `every`, `aggregate` and

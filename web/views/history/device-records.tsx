@@ -1,17 +1,17 @@
 import type { VNode } from 'preact';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { address } from '../../data/addresses.js';
-import { get, useApi } from '../../data/api.js';
-import { compareNames, timeToText } from '../../data/format.js';
-import { useLoad } from '../../data/use-load.js';
-import { Card, Show, Value } from '../../ui/basics.js';
-import type { Span } from '../../ui/chart-lines.js';
-import { type Column, Table } from '../../ui/table.js';
-import { findOwn, titleOf, valueToText } from '../devices/model-values.js';
-import { chartsMax, describeProperty, findHistory } from './history-series.js';
-import { readRange } from './range-bar.js';
-import { readNewest } from './read-newest.js';
-import { findSpan } from './time-range.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { address } from '../../data/addresses.ts';
+import { get, useApi } from '../../data/api.ts';
+import { compareNames, timeToText } from '../../data/format.ts';
+import { useLoad } from '../../data/use-load.ts';
+import { Card, Show, Value } from '../../ui/basics.tsx';
+import type { Span } from '../../ui/chart-lines.ts';
+import { type Column, Table } from '../../ui/table.tsx';
+import { findOwn, titleOf, valueToText } from '../devices/model-values.ts';
+import { chartsMax, describeProperty, findHistory } from './history-series.ts';
+import { readRange } from './range-bar.tsx';
+import { readNewest } from './read-newest.ts';
+import { findSpan } from './time-range.ts';
 
 interface RecordsProps {
   readonly device: string;

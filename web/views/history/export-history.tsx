@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { HistoryPoint } from '../../../src/features/history/api.js';
-import { csvHeader, pointsToCsv } from '../../../src/features/history/files/write-csv.js';
-import { address } from '../../data/addresses.js';
-import { get } from '../../data/api.js';
-import { numberToText, sumOf } from '../../data/format.js';
-import { saveFile } from '../../data/save-file.js';
-import { Notice } from '../../ui/basics.js';
-import { Dialog } from '../../ui/forms.js';
-import { reportToPoint, seriesToCsv } from './history-csv.js';
-import type { ShownHistory } from './load-history.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { HistoryPoint } from '../../../src/features/history/api.ts';
+import { csvHeader, pointsToCsv } from '../../../src/features/history/files/write-csv.ts';
+import { address } from '../../data/addresses.ts';
+import { get } from '../../data/api.ts';
+import { numberToText, sumOf } from '../../data/format.ts';
+import { saveFile } from '../../data/save-file.ts';
+import { Notice } from '../../ui/basics.tsx';
+import { Dialog } from '../../ui/forms.tsx';
+import { reportToPoint, seriesToCsv } from './history-csv.ts';
+import type { ShownHistory } from './load-history.ts';
 
 interface ExportProps {
   readonly shown: ShownHistory;

@@ -1,16 +1,16 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useMemo, useState } from 'preact/hooks';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { HistoryAggregate } from '../../../src/features/history/api.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { timeToText, toVisible } from '../../data/format.js';
-import { linkWith, parameter } from '../../data/routing.js';
-import { useLoad } from '../../data/use-load.js';
-import { NextStep, Notice, Show, Text } from '../../ui/basics.js';
-import { LinesChart } from '../../ui/chart.js';
-import { entriesToEpisodes } from '../alarms/alarm-episodes.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { HistoryAggregate } from '../../../src/features/history/api.ts';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { timeToText, toVisible } from '../../data/format.ts';
+import { linkWith, parameter } from '../../data/routing.ts';
+import { useLoad } from '../../data/use-load.ts';
+import { NextStep, Notice, Show, Text } from '../../ui/basics.tsx';
+import { LinesChart } from '../../ui/chart.tsx';
+import { entriesToEpisodes } from '../alarms/alarm-episodes.ts';
 import {
   alarmsToMarks,
   type ChartAlarm,
@@ -18,14 +18,14 @@ import {
   listAlarmedProperties,
   putFirst,
   splitNotes,
-} from './chart-marks.js';
-import { ExportHistory } from './export-history.js';
-import { HistoryNotes } from './history-notes.js';
-import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.js';
-import { type HistoryRequest, loadHistory, type ShownHistory } from './load-history.js';
-import { NoHistory } from './no-history.js';
-import { goBy, goToRange, RangeBar, readRange } from './range-bar.js';
-import { findLengthMs, type Move, spanToRange } from './time-range.js';
+} from './chart-marks.ts';
+import { ExportHistory } from './export-history.tsx';
+import { HistoryNotes } from './history-notes.tsx';
+import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.ts';
+import { type HistoryRequest, loadHistory, type ShownHistory } from './load-history.ts';
+import { NoHistory } from './no-history.tsx';
+import { goBy, goToRange, RangeBar, readRange } from './range-bar.tsx';
+import { findLengthMs, type Move, spanToRange } from './time-range.ts';
 
 const defaultRange = '1h';
 /** Maximum number of timeline entries from which past alarms are marked. */

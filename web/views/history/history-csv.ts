@@ -2,10 +2,10 @@
  * Conversions for the CSV export of the console's history charts. A `Series` is one line of a chart: the aggregated
  * values of one property of one device.
  */
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { HistoryPoint, HistoryValue } from '../../../src/features/history/api.js';
-import { toCell } from '../../../src/features/history/files/write-csv.js';
-import { describeProperty, isSelected, type Series, toPaths, toUnit } from './history-series.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { HistoryPoint, HistoryValue } from '../../../src/features/history/api.ts';
+import { toCell } from '../../../src/features/history/files/write-csv.ts';
+import { describeProperty, isSelected, type Series, toPaths, toUnit } from './history-series.ts';
 
 /**
  * Matches units such as `°C` or `%`. They need no escaping: although they do not begin with a letter, no spreadsheet

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import { timeToText } from '../../data/format.js';
-import { Notice } from '../../ui/basics.js';
-import { splitNotes } from './chart-marks.js';
+import { timeToText } from '../../data/format.ts';
+import { Notice } from '../../ui/basics.tsx';
+import { splitNotes } from './chart-marks.ts';
 
 /**
  * Shows the warnings (`notes`) that came with a query of the stored device history. A gap is a time span in which

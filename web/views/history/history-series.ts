@@ -4,13 +4,13 @@
  * general log of events, which supplies means for the devices or times that no history covers. Both are converted to
  * `Series`, which are then grouped into charts.
  */
-import { findTenant } from '../../../src/base/tenant-names.js';
-import { keyToPath } from '../../../src/base/value-paths.js';
-import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import type { HistoryAggregate, HistoryAnswer, HistoryInfo } from '../../../src/features/history/api.js';
-import { compareNames } from '../../data/format.js';
-import { joinLines, type Lines } from '../../ui/chart-lines.js';
-import { unitOf } from '../devices/model-values.js';
+import { findTenant } from '../../../src/base/tenant-names.ts';
+import { keyToPath } from '../../../src/base/value-paths.ts';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.ts';
+import type { HistoryAggregate, HistoryAnswer, HistoryInfo } from '../../../src/features/history/api.ts';
+import { compareNames } from '../../data/format.ts';
+import { joinLines, type Lines } from '../../ui/chart-lines.ts';
+import { unitOf } from '../devices/model-values.ts';
 
 /** The values of one property of one device. */
 export interface Series {

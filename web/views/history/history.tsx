@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import { address } from '../../data/addresses.js';
-import { get } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { linkTo, linkWith, parameter } from '../../data/routing.js';
-import { useLoad } from '../../data/use-load.js';
-import { NextStep, Notice, Text } from '../../ui/basics.js';
-import { Chip, HistoryCharts } from './history-charts.js';
-import { devicesMax, joinNames, splitNames } from './history-series.js';
+import { address } from '../../data/addresses.ts';
+import { get } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { linkTo, linkWith, parameter } from '../../data/routing.ts';
+import { useLoad } from '../../data/use-load.ts';
+import { NextStep, Notice, Text } from '../../ui/basics.tsx';
+import { Chip, HistoryCharts } from './history-charts.tsx';
+import { devicesMax, joinNames, splitNames } from './history-series.ts';
 
 const suggestionsMax = 12;
 

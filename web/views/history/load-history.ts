@@ -3,12 +3,12 @@
  * and aggregates them by period. The fallback is a *stream*, a general log of events that may have recorded the same
  * reports, and that supplies only means.
  */
-import type { HistoryAggregate } from '../../../src/features/history/api.js';
-import { address } from '../../data/addresses.js';
-import { get, messageOf } from '../../data/api.js';
-import { compareNames } from '../../data/format.js';
-import type { Span } from '../../ui/chart-lines.js';
-import { putFirst } from './chart-marks.js';
+import type { HistoryAggregate } from '../../../src/features/history/api.ts';
+import { address } from '../../data/addresses.ts';
+import { get, messageOf } from '../../data/api.ts';
+import { compareNames } from '../../data/format.ts';
+import type { Span } from '../../ui/chart-lines.ts';
+import { putFirst } from './chart-marks.ts';
 import {
   addOlderSeries,
   resultToSeries,
@@ -17,8 +17,8 @@ import {
   isSelected,
   reportsToSeries,
   type Series,
-} from './history-series.js';
-import { choosePeriod, findLengthMs, findSpan, type TimeRange } from './time-range.js';
+} from './history-series.ts';
+import { choosePeriod, findLengthMs, findSpan, type TimeRange } from './time-range.ts';
 
 /** The chart parameters, as read from the URL. */
 export interface HistoryRequest extends TimeRange {

@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { linkTo } from '../../data/routing.js';
-import { NextStep } from '../../ui/basics.js';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { linkTo } from '../../data/routing.ts';
+import { NextStep } from '../../ui/basics.tsx';
 
 /**
  * The empty state of a page that needs a history, which is the optional store of device readings. It shows `text`, and

@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { timeToText } from '../../data/format.js';
-import { linkWith, parameter } from '../../data/routing.js';
-import { Dialog, type FormValues } from '../../ui/forms.js';
+import { timeToText } from '../../data/format.ts';
+import { linkWith, parameter } from '../../data/routing.ts';
+import { Dialog, type FormValues } from '../../ui/forms.tsx';
 import {
   findLengthMs,
   findSpan,
@@ -11,7 +11,7 @@ import {
   spanToRange,
   type TimeRange,
   toLocalInput,
-} from './time-range.js';
+} from './time-range.ts';
 
 const presets = ['5m', '1h', '24h', '7d', '30d'];
 const buttons: readonly (readonly [Move, label: string, sign: string])[] = [

@@ -1,4 +1,4 @@
-import type { Span } from '../../ui/chart-lines.js';
+import type { Span } from '../../ui/chart-lines.ts';
 
 /** Fetches the oldest page of a time span. `next` is set if the span has more items. */
 type ReadPage<Item> = (span: Span) => Promise<{ readonly items: readonly Item[]; readonly next?: string }>;

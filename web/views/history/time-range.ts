@@ -3,7 +3,7 @@
  * and a *span* is the same interval resolved to timestamps. A *period* is the length of the time bucket that one point
  * of a chart aggregates.
  */
-import type { Span } from '../../ui/chart-lines.js';
+import type { Span } from '../../ui/chart-lines.ts';
 
 /**
  * A time range as written in the URL. `from` is a date or a duration before now, and `to` is a date or empty for now.

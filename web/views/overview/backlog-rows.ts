@@ -5,9 +5,9 @@
  * A stream contributes its consumers, and the transfer of its records from a remote site (edge) to the central cluster
  * (hub).
  */
-import type { BridgeInfo } from '../../../src/features/bridges/api.js';
-import { type Lag, mergeLags } from '../../../src/host/lag.js';
-import type { StreamInfo } from '../../../src/state/streams/api.js';
+import type { BridgeInfo } from '../../../src/features/bridges/api.ts';
+import { type Lag, mergeLags } from '../../../src/host/lag.ts';
+import type { StreamInfo } from '../../../src/state/streams/api.ts';
 
 /** One queue and its lag, as a row of the Backlogs table. */
 export interface Backlog {

@@ -3,8 +3,8 @@
  * sampled once a minute, such as the number of connected devices. `columns` has one array for each figure, oldest value
  * first, with `null` for a minute without a sample.
  */
-import type { DayColumns } from '../../../src/console/fleet/fleet-day.js';
-import type { Figure } from '../../../src/console/fleet/fleet-figures.js';
+import type { DayColumns } from '../../../src/console/fleet/fleet-day.ts';
+import type { Figure } from '../../../src/console/fleet/fleet-figures.ts';
 
 const minuteMs = 60_000;
 

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { DeviceState } from '../../../src/features/devices/api.js';
-import { type Address, address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { canRead } from '../../data/session.js';
-import { findStorage } from '../../data/storage.js';
-import { Badge, Card, Code } from '../../ui/basics.js';
-import { listSteps } from './step-list.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { DeviceState } from '../../../src/features/devices/api.ts';
+import { type Address, address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { canRead } from '../../data/session.ts';
+import { findStorage } from '../../data/storage.ts';
+import { Badge, Card, Code } from '../../ui/basics.tsx';
+import { listSteps } from './step-list.ts';
 
 interface FirstStepsProps {
   readonly session: SessionInfo;

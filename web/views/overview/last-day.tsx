@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { Figure } from '../../../src/console/fleet/fleet-figures.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { numberToText, timeToText } from '../../data/format.js';
-import { linkWith, parameter } from '../../data/routing.js';
-import { Card, Show } from '../../ui/basics.js';
-import { type Column, Table } from '../../ui/table.js';
-import { countMinutes, type DayLine, findRange, findAxisMax, indexToMs, toDayLine, toRuns } from './day-lines.js';
+import type { Figure } from '../../../src/console/fleet/fleet-figures.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { numberToText, timeToText } from '../../data/format.ts';
+import { linkWith, parameter } from '../../data/routing.ts';
+import { Card, Show } from '../../ui/basics.tsx';
+import { type Column, Table } from '../../ui/table.tsx';
+import { countMinutes, type DayLine, findRange, findAxisMax, indexToMs, toDayLine, toRuns } from './day-lines.ts';
 
 /** A chart: its title, and the figures whose sum it shows. */
 export type ChartSpec = readonly [title: string, names: readonly Figure[]];

@@ -3,16 +3,16 @@
  * which are the queues in which messages wait to be processed or delivered.
  */
 import type { ComponentChildren, VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { Alarm, AlarmPage } from '../../../src/features/rules/api/rule-state.js';
-import type { Loaded } from '../../data/api.js';
-import { durationToText, numberToText, timeToText } from '../../data/format.js';
-import { linkTo } from '../../data/routing.js';
-import { Badge, Card, Link, Notice, Show, Text } from '../../ui/basics.js';
-import { Table } from '../../ui/table.js';
-import { compareUrgency, findDevice, useLabels, useModels } from '../alarms/alarm-info.js';
-import { AlarmReason, Subject } from '../alarms/alarm-parts.js';
-import type { Backlog } from './backlog-rows.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { Alarm, AlarmPage } from '../../../src/features/rules/api/rule-state.ts';
+import type { Loaded } from '../../data/api.ts';
+import { durationToText, numberToText, timeToText } from '../../data/format.ts';
+import { linkTo } from '../../data/routing.ts';
+import { Badge, Card, Link, Notice, Show, Text } from '../../ui/basics.tsx';
+import { Table } from '../../ui/table.tsx';
+import { compareUrgency, findDevice, useLabels, useModels } from '../alarms/alarm-info.ts';
+import { AlarmReason, Subject } from '../alarms/alarm-parts.tsx';
+import type { Backlog } from './backlog-rows.ts';
 
 const rowsMax = 6;
 const viewsByBacklogKind: Partial<Record<Backlog['kind'], 'rules' | 'resources' | 'jobs'>> = {

@@ -1,6 +1,6 @@
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { withQuery } from '../../data/addresses.js';
-import { canRead } from '../../data/session.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { withQuery } from '../../data/addresses.ts';
+import { canRead } from '../../data/session.ts';
 
 /** Whether the cluster has each of these things yet. `undefined` while that is still loading. */
 export type Progress = Readonly<Record<'product' | 'device' | 'report' | 'rule' | 'history', boolean | undefined>>;

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { WeakPoint } from '../../../src/host/node-health.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import { canReadStatus } from '../../data/session.js';
-import { Card, Code, Text } from '../../ui/basics.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { WeakPoint } from '../../../src/host/node-health.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import { canReadStatus } from '../../data/session.ts';
+import { Card, Code, Text } from '../../ui/basics.tsx';
 
 const subjectsMax = 3;
 

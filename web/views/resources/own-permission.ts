@@ -1,5 +1,5 @@
-import { fieldOf, toItems } from '../../forms/form-values.js';
-import { tryParseYaml } from './resource-form.js';
+import { fieldOf, toItems } from '../../forms/form-values.ts';
+import { tryParseYaml } from './resource-form.ts';
 
 /**
  * Whether the changes would remove an account's permission to manage resources, which are the stored YAML documents

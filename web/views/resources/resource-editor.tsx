@@ -1,24 +1,24 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { readLoginName } from '../../../src/base/tenant-names.js';
-import type { ResourceDifference } from '../../../src/state/resources/api.js';
-import type { DocumentError } from '../../../src/state/resources/api/open-document.js';
-import { address } from '../../data/addresses.js';
-import { get, messageOf, post, useApi } from '../../data/api.js';
-import type { EditorProps } from '../../forms/code-editor.js';
-import type { FormSchema } from '../../forms/form-schema.js';
-import { fieldOf, isBlank, isRecord, listFields, valueToText, withStringsAsWritten } from '../../forms/form-values.js';
-import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.js';
-import { SchemaForm } from '../../forms/schema-form.js';
-import { type Path, readTypedYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
-import { pathToKey, mapErrorsToFields, renameInYaml } from '../../forms/yaml-positions.js';
-import { Card, Notice, Show, Text } from '../../ui/basics.js';
-import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.js';
-import { ConnectionTest } from '../bridges/connection-test.js';
-import { describeKind } from './kind-descriptions.js';
-import { losesOwnPermission } from './own-permission.js';
-import { tailorSchema, withTenant } from './resource-form.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { readLoginName } from '../../../src/base/tenant-names.ts';
+import type { ResourceDifference } from '../../../src/state/resources/api.ts';
+import type { DocumentError } from '../../../src/state/resources/api/open-document.ts';
+import { address } from '../../data/addresses.ts';
+import { get, messageOf, post, useApi } from '../../data/api.ts';
+import type { EditorProps } from '../../forms/code-editor.tsx';
+import type { FormSchema } from '../../forms/form-schema.ts';
+import { fieldOf, isBlank, isRecord, listFields, valueToText, withStringsAsWritten } from '../../forms/form-values.ts';
+import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.ts';
+import { SchemaForm } from '../../forms/schema-form.tsx';
+import { type Path, readTypedYaml, readYaml, setInYaml } from '../../forms/yaml-edit.ts';
+import { pathToKey, mapErrorsToFields, renameInYaml } from '../../forms/yaml-positions.ts';
+import { Card, Notice, Show, Text } from '../../ui/basics.tsx';
+import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.tsx';
+import { ConnectionTest } from '../bridges/connection-test.tsx';
+import { describeKind } from './kind-descriptions.ts';
+import { losesOwnPermission } from './own-permission.ts';
+import { tailorSchema, withTenant } from './resource-form.ts';
 
 interface ResourceEditorProps {
   /** Id of the resource, as `kind/name`. Empty for a new resource. */

@@ -4,10 +4,10 @@
  * resources, under plain names. An operator of the cluster sees those of all tenants, with the tenant as a prefix of
  * the name.
  */
-import { findTenant, toOwnName } from '../../../src/base/tenant-names.js';
-import type { FormSchema } from '../../forms/form-schema.js';
-import { chooseVariant, fieldOf } from '../../forms/form-values.js';
-import { readYaml, setInYaml } from '../../forms/yaml-edit.js';
+import { findTenant, toOwnName } from '../../../src/base/tenant-names.ts';
+import type { FormSchema } from '../../forms/form-schema.ts';
+import { chooseVariant, fieldOf } from '../../forms/form-values.ts';
+import { readYaml, setInYaml } from '../../forms/yaml-edit.ts';
 
 /**
  * Splits a `kind/name` id. If the name has a tenant prefix, as in the ids that an operator sees, the tenant is returned

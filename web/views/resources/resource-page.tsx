@@ -1,19 +1,19 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
-import { timeToText } from '../../data/format.js';
-import { linkTo, parameter, viewName } from '../../data/routing.js';
-import { useDeclaredKinds } from '../../forms/kind-schemas.js';
-import { Card, NextStep, Notice, Show, Text } from '../../ui/basics.js';
-import { Action } from '../../ui/forms.js';
-import { lazy } from '../../ui/lazy.js';
-import { Table } from '../../ui/table.js';
-import { sortKinds, describeKind } from './kind-descriptions.js';
-import { DataLosses } from '../../ui/data-losses.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { address } from '../../data/addresses.ts';
+import { post, useApi } from '../../data/api.ts';
+import { timeToText } from '../../data/format.ts';
+import { linkTo, parameter, viewName } from '../../data/routing.ts';
+import { useDeclaredKinds } from '../../forms/kind-schemas.ts';
+import { Card, NextStep, Notice, Show, Text } from '../../ui/basics.tsx';
+import { Action } from '../../ui/forms.tsx';
+import { lazy } from '../../ui/lazy.tsx';
+import { Table } from '../../ui/table.tsx';
+import { sortKinds, describeKind } from './kind-descriptions.ts';
+import { DataLosses } from '../../ui/data-losses.tsx';
 
-const ResourceEditor = lazy(async () => (await import('./resource-editor.js')).ResourceEditor);
+const ResourceEditor = lazy(async () => (await import('./resource-editor.tsx')).ResourceEditor);
 
 /** Whether the URL refers to a single resource: `?new=KIND` or `?id=KIND/NAME`. */
 export function isResourcePage(): boolean {

@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Badge, Card, Link, NextStep, Show, Text } from '../../ui/basics.js';
-import { Filter } from '../../ui/forms.js';
-import { Pages, Table } from '../../ui/table.js';
-import { DeleteResource, History, isResourcePage, ResourcePage } from './resource-page.js';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Badge, Card, Link, NextStep, Show, Text } from '../../ui/basics.tsx';
+import { Filter } from '../../ui/forms.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
+import { DeleteResource, History, isResourcePage, ResourcePage } from './resource-page.tsx';
 
 /**
  * The Resources page of the console: the resources, their state on each node, and the history of their changes. A

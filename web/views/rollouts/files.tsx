@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { FileInfo } from '../../../src/features/files/api.js';
-import type { RolloutStatus } from '../../../src/features/rollouts/api.js';
-import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
-import { bytesToText, numberToText, sumOf, timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Card, NextStep, Notice, Show, Value } from '../../ui/basics.js';
-import { Action, Dialog, Filter } from '../../ui/forms.js';
-import { Pages, Table } from '../../ui/table.js';
-import { toFileName, type UploadCalls, uploadFile, type UploadProgress } from './upload-file.js';
+import type { FileInfo } from '../../../src/features/files/api.ts';
+import type { RolloutStatus } from '../../../src/features/rollouts/api.ts';
+import { address } from '../../data/addresses.ts';
+import { post, useApi } from '../../data/api.ts';
+import { bytesToText, numberToText, sumOf, timeToText } from '../../data/format.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Card, NextStep, Notice, Show, Value } from '../../ui/basics.tsx';
+import { Action, Dialog, Filter } from '../../ui/forms.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
+import { toFileName, type UploadCalls, uploadFile, type UploadProgress } from './upload-file.ts';
 
 interface FilesProps {
   readonly rollouts: readonly RolloutStatus[];

@@ -1,7 +1,7 @@
 /** Badges and progress bars for the console's pages about rollouts, which are firmware updates of many devices. */
 import type { VNode } from 'preact';
-import type { RolloutDeviceState, RolloutState, RolloutStatus } from '../../../src/features/rollouts/api.js';
-import { numberToText } from '../../data/format.js';
+import type { RolloutDeviceState, RolloutState, RolloutStatus } from '../../../src/features/rollouts/api.ts';
+import { numberToText } from '../../data/format.ts';
 
 /**
  * The badge colour of each state. A rollout is `halted` after too many failures. A device is `ordered` once it was told

@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { RolloutDeviceState, RolloutStatus } from '../../../src/features/rollouts/api.js';
-import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
-import { numberToText, timeToText } from '../../data/format.js';
-import { linkTo, linkWith, parameter } from '../../data/routing.js';
-import { Card, Figures, Link, Losses, Notice, Show } from '../../ui/basics.js';
-import { Action } from '../../ui/forms.js';
-import { Pages, Table } from '../../ui/table.js';
-import { countOpen, Progress, StackedBar, StateBadge } from './rollout-progress.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { RolloutDeviceState, RolloutStatus } from '../../../src/features/rollouts/api.ts';
+import { address } from '../../data/addresses.ts';
+import { post, useApi } from '../../data/api.ts';
+import { numberToText, timeToText } from '../../data/format.ts';
+import { linkTo, linkWith, parameter } from '../../data/routing.ts';
+import { Card, Figures, Link, Losses, Notice, Show } from '../../ui/basics.tsx';
+import { Action } from '../../ui/forms.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
+import { countOpen, Progress, StackedBar, StateBadge } from './rollout-progress.tsx';
 
 interface RolloutProps {
   readonly status: RolloutStatus;

@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
-import type { RolloutStatus } from '../../../src/features/rollouts/api.js';
-import { address } from '../../data/addresses.js';
-import { useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Card, Link, Losses, NextStep, Show, Text } from '../../ui/basics.js';
-import { Pages, Table } from '../../ui/table.js';
-import { Files } from './files.js';
-import { Progress, StateBadge } from './rollout-progress.js';
-import { Rollout } from './rollout.js';
-import { StartRollout } from './start-rollout.js';
+import type { RolloutStatus } from '../../../src/features/rollouts/api.ts';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { timeToText } from '../../data/format.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Card, Link, Losses, NextStep, Show, Text } from '../../ui/basics.tsx';
+import { Pages, Table } from '../../ui/table.tsx';
+import { Files } from './files.tsx';
+import { Progress, StateBadge } from './rollout-progress.tsx';
+import { Rollout } from './rollout.tsx';
+import { StartRollout } from './start-rollout.tsx';
 
 const pageRows = 50;
 

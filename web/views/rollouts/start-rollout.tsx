@@ -1,13 +1,13 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { address } from '../../data/addresses.js';
-import { get, post, useApi } from '../../data/api.js';
-import { numberToText, sumOf, toVisible } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Card, Notice } from '../../ui/basics.js';
-import { Dialog, onSubmit, useWork } from '../../ui/forms.js';
-import { formToDocument, readIds, readLabels, type RolloutForm } from './rollout-document.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { address } from '../../data/addresses.ts';
+import { get, post, useApi } from '../../data/api.ts';
+import { numberToText, sumOf, toVisible } from '../../data/format.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Card, Notice } from '../../ui/basics.tsx';
+import { Dialog, onSubmit, useWork } from '../../ui/forms.tsx';
+import { formToDocument, readIds, readLabels, type RolloutForm } from './rollout-document.ts';
 
 /** A rollout that is ready for the user's confirmation. */
 interface Plan {

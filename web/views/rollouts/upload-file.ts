@@ -1,5 +1,5 @@
-import { bytesToBase64 } from '../../../src/base/base64.js';
-import { Sha256 } from './sha256.js';
+import { bytesToBase64 } from '../../../src/base/base64.ts';
+import { Sha256 } from './sha256.ts';
 
 /** Identifies an upload in progress: the name of the file, and the id that `begin` returned. */
 interface UploadRef {

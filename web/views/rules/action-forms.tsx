@@ -5,9 +5,9 @@
  * prevents. `OtherFields` shows the fields for which a form has no input.
  */
 import type { VNode } from 'preact';
-import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import { useComposer } from './composer-context.js';
-import { ConditionField } from './condition-field.js';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.ts';
+import { useComposer } from './composer-context.ts';
+import { ConditionField } from './condition-field.tsx';
 import {
   type Choice,
   ChoiceField,
@@ -20,9 +20,9 @@ import {
   StringListField,
   toChoices,
   ValueField,
-} from './inputs.js';
-import type { YamlCursor } from './yaml-cursor.js';
-import { ValuesField } from './stage-forms.js';
+} from './inputs.tsx';
+import type { YamlCursor } from './yaml-cursor.ts';
+import { ValuesField } from './stage-forms.tsx';
 
 /** Props of an action's form. `of` points to the field that names the action, such as `http`. */
 export interface ActionProps {

@@ -15,11 +15,11 @@ import {
   PublishForm,
   StreamOrBridgeForm,
   SetForm,
-} from './action-forms.js';
-import type { ComposerState } from './composer-context.js';
-import { firstCondition } from './condition-field.js';
-import { capturesOf, conditionToWords, eventPatternsOf, findDeviceSource, defaultKeyOf } from './sources.js';
-import type { YamlCursor } from './yaml-cursor.js';
+} from './action-forms.tsx';
+import type { ComposerState } from './composer-context.ts';
+import { firstCondition } from './condition-field.tsx';
+import { capturesOf, conditionToWords, eventPatternsOf, findDeviceSource, defaultKeyOf } from './sources.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
 
 /** Describes how the composer shows and creates one kind of action. */
 export interface ActionKind {

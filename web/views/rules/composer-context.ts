@@ -4,11 +4,11 @@
  */
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { Path } from '../../forms/yaml-edit.js';
-import type { Suggestions, Phase } from './sources.js';
-import type { YamlCursor } from './yaml-cursor.js';
-import type { Tally } from './step-counts.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { Path } from '../../forms/yaml-edit.ts';
+import type { Suggestions, Phase } from './sources.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
+import type { Tally } from './step-counts.ts';
 
 /** A validation error from a node, with the path of the field that it refers to. */
 export interface FieldPathError {

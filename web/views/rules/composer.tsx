@@ -1,21 +1,21 @@
 import type { VNode } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import { address } from '../../data/addresses.js';
-import { messageOf, useApi } from '../../data/api.js';
-import { readTypedYaml } from '../../forms/yaml-edit.js';
-import { Notice } from '../../ui/basics.js';
-import { topLevelKinds } from './action-kinds.js';
-import { type ComposerState, ComposerContext, type FieldPathError, useComposer } from './composer-context.js';
-import { OtherFields, RemoveButton, TextField } from './inputs.js';
-import { updateGuard } from './rule-guard.js';
-import { SourceCard, sourceFields } from './source-card.js';
-import { listSuggestions } from './sources.js';
-import { type ChangeText, YamlCursor } from './yaml-cursor.js';
-import { StageItem, stageKinds } from './stage-cards.js';
-import { StepCard } from './step-card.js';
-import type { Tally } from './step-counts.js';
-import { findActionCounts, StepList } from './step-list.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import { address } from '../../data/addresses.ts';
+import { messageOf, useApi } from '../../data/api.ts';
+import { readTypedYaml } from '../../forms/yaml-edit.ts';
+import { Notice } from '../../ui/basics.tsx';
+import { topLevelKinds } from './action-kinds.ts';
+import { type ComposerState, ComposerContext, type FieldPathError, useComposer } from './composer-context.ts';
+import { OtherFields, RemoveButton, TextField } from './inputs.tsx';
+import { updateGuard } from './rule-guard.ts';
+import { SourceCard, sourceFields } from './source-card.tsx';
+import { listSuggestions } from './sources.ts';
+import { type ChangeText, YamlCursor } from './yaml-cursor.ts';
+import { StageItem, stageKinds } from './stage-cards.tsx';
+import { StepCard } from './step-card.tsx';
+import type { Tally } from './step-counts.ts';
+import { findActionCounts, StepList } from './step-list.tsx';
 
 interface ComposerProps {
   readonly text: string;

@@ -9,7 +9,7 @@
  */
 import type { VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import { useComposer } from './composer-context.js';
+import { useComposer } from './composer-context.ts';
 import {
   type Clause,
   comparisons,
@@ -18,10 +18,10 @@ import {
   conditionToText,
   createClause,
   findCondition,
-} from './conditions.js';
-import { type Choice, Input, ReadOnlyField, LiteralInput, RemoveButton, Select } from './inputs.js';
-import type { Suggestions, Phase } from './sources.js';
-import type { YamlCursor } from './yaml-cursor.js';
+} from './conditions.ts';
+import { type Choice, Input, ReadOnlyField, LiteralInput, RemoveButton, Select } from './inputs.tsx';
+import type { Suggestions, Phase } from './sources.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
 
 interface ConditionProps {
   readonly label: string;

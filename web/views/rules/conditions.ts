@@ -5,7 +5,7 @@
  * A comparison can be preceded by generated *presence checks*, which make it false for an event that lacks the field.
  * They belong to its row and are not shown: `has(value.properties.co2) && value.properties.co2 > 1000` is one row.
  */
-import type { ValueModel } from '../../../src/features/devices/api/product.js';
+import type { ValueModel } from '../../../src/features/devices/api/product.ts';
 
 /** The comparison operators, with their labels. */
 export const comparisons = {

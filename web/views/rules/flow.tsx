@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import type { FlowBox, RuleFlow } from '../../../src/features/rules/rule-view.js';
-import { Code, Text } from '../../ui/basics.js';
+import type { FlowBox, RuleFlow } from '../../../src/features/rules/rule-view.ts';
+import { Code, Text } from '../../ui/basics.tsx';
 
 /**
  * Draws a rule as boxes and arrows, for console users who may view the rule but not edit it. `stages` are the source of

@@ -1,18 +1,18 @@
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { AlarmSpan, PastResult, PastRun } from '../../../src/features/rules/dry-run/past-results.js';
-import { post } from '../../data/api.js';
-import { durationToText, numberToText, timeToText } from '../../data/format.js';
-import { canRead } from '../../data/session.js';
-import { Badge, Card, Notice, Text } from '../../ui/basics.js';
-import { LinesChart } from '../../ui/chart.js';
-import { Action, Field, type FormValues, onSubmit, useWork } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
-import { useModels } from '../alarms/alarm-info.js';
-import { AlarmReason, Subject } from '../alarms/alarm-parts.js';
-import { useStop } from '../devices/bulk-work.js';
-import { runToCharts } from './run-charts.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { AlarmSpan, PastResult, PastRun } from '../../../src/features/rules/dry-run/past-results.ts';
+import { post } from '../../data/api.ts';
+import { durationToText, numberToText, timeToText } from '../../data/format.ts';
+import { canRead } from '../../data/session.ts';
+import { Badge, Card, Notice, Text } from '../../ui/basics.tsx';
+import { LinesChart } from '../../ui/chart.tsx';
+import { Action, Field, type FormValues, onSubmit, useWork } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
+import { useModels } from '../alarms/alarm-info.ts';
+import { AlarmReason, Subject } from '../alarms/alarm-parts.tsx';
+import { useStop } from '../devices/bulk-work.tsx';
+import { runToCharts } from './run-charts.ts';
 
 /** The result of a dry run, with the rule text and device filter that produced it. */
 interface CompletedRun {

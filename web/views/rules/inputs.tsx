@@ -5,14 +5,14 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useState } from 'preact/hooks';
-import type { ValueModel } from '../../../src/features/devices/api/product.js';
-import { toVisible } from '../../data/format.js';
-import { Code } from '../../ui/basics.js';
-import { unitOf } from '../devices/model-values.js';
-import { useComposer } from './composer-context.js';
-import { choicesOf, isLiteral, isNumeric, literalToTyped, typedToLiteral } from './conditions.js';
-import type { Phase } from './sources.js';
-import type { YamlCursor } from './yaml-cursor.js';
+import type { ValueModel } from '../../../src/features/devices/api/product.ts';
+import { toVisible } from '../../data/format.ts';
+import { Code } from '../../ui/basics.tsx';
+import { unitOf } from '../devices/model-values.ts';
+import { useComposer } from './composer-context.ts';
+import { choicesOf, isLiteral, isNumeric, literalToTyped, typedToLiteral } from './conditions.ts';
+import type { Phase } from './sources.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
 
 /** A value and its label. */
 export type Choice = readonly [value: string, label: string];

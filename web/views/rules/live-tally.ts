@@ -1,8 +1,8 @@
 import { useEffect, useState } from 'preact/hooks';
-import type { RuleActivity } from '../../../src/features/rules/rule-view.js';
-import { address } from '../../data/addresses.js';
-import { follow, messageOf, useVisible } from '../../data/api.js';
-import { addToTally, type Tally } from './step-counts.js';
+import type { RuleActivity } from '../../../src/features/rules/rule-view.ts';
+import { address } from '../../data/addresses.ts';
+import { follow, messageOf, useVisible } from '../../data/api.ts';
+import { addToTally, type Tally } from './step-counts.ts';
 
 /**
  * The live counts of a running rule. `tally` says how often each outcome has occurred, for incoming events and for each

@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { RuleActivity } from '../../../src/features/rules/rule-view.js';
-import type { TrialResult } from '../../../src/features/rules/cluster/rule-results.js';
-import { address } from '../../data/addresses.js';
-import { get, post, useApi } from '../../data/api.js';
-import { readValue, sumOf, timeToText } from '../../data/format.js';
-import { describeGaps, eventsToLines, useLiveEvents } from '../../data/live-events.js';
-import { Badge, Card, Code, Notice, Value } from '../../ui/basics.js';
-import { Action, onSubmit, useWork, type FormValues } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { RuleActivity } from '../../../src/features/rules/rule-view.ts';
+import type { TrialResult } from '../../../src/features/rules/cluster/rule-results.ts';
+import { address } from '../../data/addresses.ts';
+import { get, post, useApi } from '../../data/api.ts';
+import { readValue, sumOf, timeToText } from '../../data/format.ts';
+import { describeGaps, eventsToLines, useLiveEvents } from '../../data/live-events.ts';
+import { Badge, Card, Code, Notice, Value } from '../../ui/basics.tsx';
+import { Action, onSubmit, useWork, type FormValues } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
 
 const cardNote = 'Runs the text above on recorded events. Nothing is sent or stored.';
 

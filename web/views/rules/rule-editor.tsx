@@ -1,23 +1,23 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { RuleCheck, RuleInfo } from '../../../src/features/rules/cluster/rule-results.js';
-import { messageOf, post } from '../../data/api.js';
-import { timeToText } from '../../data/format.js';
-import { linkTo } from '../../data/routing.js';
-import { useKindSchema } from '../../forms/kind-schemas.js';
-import { pathInYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
-import { Card, Code, Notice } from '../../ui/basics.js';
-import { Apply, Editor, useDraft } from '../../ui/editor.js';
-import { withTenant } from '../resources/resource-form.js';
-import { Composer } from './composer.js';
-import type { FieldPathError } from './composer-context.js';
-import { HistoryDryRun } from './history-dry-run.js';
-import { type LiveTally, useLiveTally } from './live-tally.js';
-import { findMissingPrompt } from './rule-guard.js';
-import { RuleDryRun } from './rule-dry-run.js';
-import { sourceToPattern } from './sources.js';
-import { YamlCursor } from './yaml-cursor.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { RuleCheck, RuleInfo } from '../../../src/features/rules/cluster/rule-results.ts';
+import { messageOf, post } from '../../data/api.ts';
+import { timeToText } from '../../data/format.ts';
+import { linkTo } from '../../data/routing.ts';
+import { useKindSchema } from '../../forms/kind-schemas.ts';
+import { pathInYaml, readYaml, setInYaml } from '../../forms/yaml-edit.ts';
+import { Card, Code, Notice } from '../../ui/basics.tsx';
+import { Apply, Editor, useDraft } from '../../ui/editor.tsx';
+import { withTenant } from '../resources/resource-form.ts';
+import { Composer } from './composer.tsx';
+import type { FieldPathError } from './composer-context.ts';
+import { HistoryDryRun } from './history-dry-run.tsx';
+import { type LiveTally, useLiveTally } from './live-tally.ts';
+import { findMissingPrompt } from './rule-guard.ts';
+import { RuleDryRun } from './rule-dry-run.tsx';
+import { sourceToPattern } from './sources.ts';
+import { YamlCursor } from './yaml-cursor.ts';
 
 interface RuleEditorProps {
   /** The rule to edit. Undefined for a new rule. */

@@ -7,9 +7,9 @@
  * checks for the fields that the alarm and the window read. The composer's Condition card shows only the rest of
  * `where`, which is the user's condition.
  */
-import { type Path, readTypedYaml } from '../../forms/yaml-edit.js';
-import { presenceChecksOf, type Clause, conditionToText, findCondition } from './conditions.js';
-import { YamlCursor } from './yaml-cursor.js';
+import { type Path, readTypedYaml } from '../../forms/yaml-edit.ts';
+import { presenceChecksOf, type Clause, conditionToText, findCondition } from './conditions.ts';
+import { YamlCursor } from './yaml-cursor.ts';
 
 /** Returns the text `after` with its guard updated for the change from `before`. */
 export function updateGuard(before: string, after: string): string {

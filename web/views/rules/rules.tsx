@@ -1,19 +1,19 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { RuleRow } from '../../../src/features/rules/cluster/rule-results.js';
-import { address } from '../../data/addresses.js';
-import { post, useApi } from '../../data/api.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { numberToText, timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { Badge, Card, Code, Link, Losses, Missing, NextStep, Notice, Show } from '../../ui/basics.js';
-import { Action } from '../../ui/forms.js';
-import { lazy } from '../../ui/lazy.js';
-import { Pages, Table, type Column } from '../../ui/table.js';
-import { DeleteResource } from '../resources/resource-page.js';
-import { Flow } from './flow.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { RuleRow } from '../../../src/features/rules/cluster/rule-results.ts';
+import { address } from '../../data/addresses.ts';
+import { post, useApi } from '../../data/api.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { numberToText, timeToText } from '../../data/format.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { Badge, Card, Code, Link, Losses, Missing, NextStep, Notice, Show } from '../../ui/basics.tsx';
+import { Action } from '../../ui/forms.tsx';
+import { lazy } from '../../ui/lazy.tsx';
+import { Pages, Table, type Column } from '../../ui/table.tsx';
+import { DeleteResource } from '../resources/resource-page.tsx';
+import { Flow } from './flow.tsx';
 
-const RuleEditor = lazy(async () => (await import('./rule-editor.js')).RuleEditor);
+const RuleEditor = lazy(async () => (await import('./rule-editor.tsx')).RuleEditor);
 
 /**
  * The Rules page of the console: the list of rules, one rule, or the editor for a new one. A rule is a YAML document

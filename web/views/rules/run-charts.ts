@@ -1,8 +1,8 @@
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { PastRun } from '../../../src/features/rules/dry-run/past-results.js';
-import { durationToText } from '../../data/format.js';
-import type { Line, Lines } from '../../ui/chart-lines.js';
-import { describeProperty } from '../history/history-series.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { PastRun } from '../../../src/features/rules/dry-run/past-results.ts';
+import { durationToText } from '../../data/format.ts';
+import type { Line, Lines } from '../../ui/chart-lines.ts';
+import { describeProperty } from '../history/history-series.ts';
 
 interface RunChart {
   readonly title: string;

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { useComposer } from './composer-context.js';
-import { type Choice, ExpressionField, Input, Select, TextField, StringListField } from './inputs.js';
-import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, defaultKeyOf } from './sources.js';
-import { StepCard } from './step-card.js';
-import { countStage } from './step-counts.js';
+import { useComposer } from './composer-context.ts';
+import { type Choice, ExpressionField, Input, Select, TextField, StringListField } from './inputs.tsx';
+import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, defaultKeyOf } from './sources.ts';
+import { StepCard } from './step-card.tsx';
+import { countStage } from './step-counts.ts';
 
 /**
  * The fields of a rule that the Source card edits. `from` has the topic patterns, and `at` and `timeZone` a cron

@@ -5,11 +5,11 @@
  * a named wildcard in it, such as `{device}`. The editor suggests these values for an expression: the properties that
  * the product's model declares, the captures, the results of the rule's window, and the fields of its alarm.
  */
-import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
-import { unitOf } from '../devices/model-values.js';
-import { comparisons, findCondition, literalToTyped } from './conditions.js';
-import type { YamlCursor } from './yaml-cursor.js';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.ts';
+import { alarmSeverities } from '../../../src/features/rules/api/rule-state.ts';
+import { unitOf } from '../devices/model-values.ts';
+import { comparisons, findCondition, literalToTyped } from './conditions.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
 
 /** Labels of the kinds of device messages, keyed by topic suffix. */
 export const deviceSources = {

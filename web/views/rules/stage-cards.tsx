@@ -8,17 +8,17 @@
  * rest, the user's *own* condition.
  */
 import type { VNode } from 'preact';
-import { valueAt } from '../../forms/yaml-edit.js';
-import { type ComposerState, useComposer } from './composer-context.js';
-import { ConditionField, firstCondition } from './condition-field.js';
-import { RemoveButton } from './inputs.js';
-import { hasUserCondition, userConditionOf, setUserCondition } from './rule-guard.js';
-import { conditionToWords, eventPatternsOf, defaultKeyOf } from './sources.js';
-import { YamlCursor, valueToLine } from './yaml-cursor.js';
-import { AlarmForm, firstAggregate, OutputForm, TotalForm, WindowForm } from './stage-forms.js';
-import { StepCard } from './step-card.js';
-import { countAction, countStage, type Sample, type StepCounts } from './step-counts.js';
-import { addWindow, detachAlarmFromWindow, readsLastEvent } from './window-alarm.js';
+import { valueAt } from '../../forms/yaml-edit.ts';
+import { type ComposerState, useComposer } from './composer-context.ts';
+import { ConditionField, firstCondition } from './condition-field.tsx';
+import { RemoveButton } from './inputs.tsx';
+import { hasUserCondition, userConditionOf, setUserCondition } from './rule-guard.ts';
+import { conditionToWords, eventPatternsOf, defaultKeyOf } from './sources.ts';
+import { YamlCursor, valueToLine } from './yaml-cursor.ts';
+import { AlarmForm, firstAggregate, OutputForm, TotalForm, WindowForm } from './stage-forms.tsx';
+import { StepCard } from './step-card.tsx';
+import { countAction, countStage, type Sample, type StepCounts } from './step-counts.ts';
+import { addWindow, detachAlarmFromWindow, readsLastEvent } from './window-alarm.ts';
 
 interface StageKind {
   readonly id: 'total' | 'where' | 'window' | 'alarm' | 'output';

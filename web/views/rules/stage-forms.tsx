@@ -9,14 +9,14 @@
  * suggests the values that they can read at their position in the rule.
  */
 import type { VNode } from 'preact';
-import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
-import { useComposer } from './composer-context.js';
-import { ConditionField, firstCondition } from './condition-field.js';
-import { isNumeric } from './conditions.js';
-import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.js';
-import { hasUserCondition } from './rule-guard.js';
-import type { Suggestions } from './sources.js';
-import type { YamlCursor } from './yaml-cursor.js';
+import { alarmSeverities } from '../../../src/features/rules/api/rule-state.ts';
+import { useComposer } from './composer-context.ts';
+import { ConditionField, firstCondition } from './condition-field.tsx';
+import { isNumeric } from './conditions.ts';
+import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.tsx';
+import { hasUserCondition } from './rule-guard.ts';
+import type { Suggestions } from './sources.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
 
 const durationSuggestions = ['30s', '1m', '5m', '15m', '1h', '1d'];
 

@@ -1,10 +1,10 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { numberToText, timeToText } from '../../data/format.js';
-import { Badge, Code, Text, Value } from '../../ui/basics.js';
-import { useComposer } from './composer-context.js';
-import type { YamlCursor } from './yaml-cursor.js';
-import type { Sample, StepCounts } from './step-counts.js';
+import { numberToText, timeToText } from '../../data/format.ts';
+import { Badge, Code, Text, Value } from '../../ui/basics.tsx';
+import { useComposer } from './composer-context.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
+import type { Sample, StepCounts } from './step-counts.ts';
 
 interface StepCardProps {
   readonly id: string;

@@ -7,7 +7,7 @@
  * condition), `held` (went into a window or an alarm), `late` (too old), `throttled` (dropped by the rate limit
  * `every`), `failed`, or `out` (produced an output). `fired` is an output that a timer or a user caused.
  */
-import type { RuleActivity } from '../../../src/features/rules/rule-view.js';
+import type { RuleActivity } from '../../../src/features/rules/rule-view.ts';
 
 /** A recent event or result of a step, shown as an example. */
 export interface Sample {

@@ -1,15 +1,15 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { valueAt } from '../../forms/yaml-edit.js';
-import { type ActionKind, actionKinds } from './action-kinds.js';
-import { type ComposerState, useComposer } from './composer-context.js';
-import { ConditionField } from './condition-field.js';
-import { ChoiceField, ExpressionField, OtherFields, RemoveButton, TextField } from './inputs.js';
-import { conditionToWords } from './sources.js';
-import type { YamlCursor } from './yaml-cursor.js';
-import { ValuesField } from './stage-forms.js';
-import { StepCard } from './step-card.js';
-import { countAction, type StepCounts } from './step-counts.js';
+import { valueAt } from '../../forms/yaml-edit.ts';
+import { type ActionKind, actionKinds } from './action-kinds.ts';
+import { type ComposerState, useComposer } from './composer-context.ts';
+import { ConditionField } from './condition-field.tsx';
+import { ChoiceField, ExpressionField, OtherFields, RemoveButton, TextField } from './inputs.tsx';
+import { conditionToWords } from './sources.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
+import { ValuesField } from './stage-forms.tsx';
+import { StepCard } from './step-card.tsx';
+import { countAction, type StepCounts } from './step-counts.ts';
 
 interface StepListProps {
   /** Id of the list in the notation that nodes use, such as `steps.2.else`. */

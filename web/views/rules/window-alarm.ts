@@ -3,8 +3,8 @@
  * collects events and computes aggregates from them, and the alarm should then compare those. For example, adding a
  * window rewrites `value.properties.co2 > 1000` to `average > 1000`, and removing it reverses that.
  */
-import { presenceChecksOf, conditionToText, findCondition } from './conditions.js';
-import type { YamlCursor } from './yaml-cursor.js';
+import { presenceChecksOf, conditionToText, findCondition } from './conditions.ts';
+import type { YamlCursor } from './yaml-cursor.ts';
 
 /**
  * Adds a window to a rule. If the alarm compares a property with a limit, the window computes its average, and the

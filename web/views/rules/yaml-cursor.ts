@@ -1,6 +1,6 @@
-import { simplify } from '../../../src/config/similar-names.js';
-import { moveInYaml, type Path, setInYaml, valueAt } from '../../forms/yaml-edit.js';
-import { renameInYaml } from '../../forms/yaml-positions.js';
+import { simplify } from '../../../src/config/similar-names.ts';
+import { moveInYaml, type Path, setInYaml, valueAt } from '../../forms/yaml-edit.ts';
+import { renameInYaml } from '../../forms/yaml-positions.ts';
 
 /** Applies an edit to the latest YAML text, so that one event handler can make several edits in a row. */
 export type ChangeText = (edit: (text: string) => string) => void;

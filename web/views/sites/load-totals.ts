@@ -4,16 +4,16 @@
  * product, such as their mean temperature or the energy that they used. If a rule publishes totals for the site under a
  * device name of its own, that device is queried too.
  */
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import { refToName } from '../../../src/features/devices/directory/device-name.js';
-import type { HistoryAggregate } from '../../../src/features/history/api.js';
-import { address } from '../../data/addresses.js';
-import { get, messageOf } from '../../data/api.js';
-import { joinLines, type Lines, type Span } from '../../ui/chart-lines.js';
-import { titleOf } from '../devices/model-values.js';
-import { resultToSeries, chartsMax, describeProperty, findHistory, type Series } from '../history/history-series.js';
-import { choosePeriod, findSpan, type TimeRange } from '../history/time-range.js';
-import { type ChartKind, listSums, toChartKind } from './total-kinds.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import { refToName } from '../../../src/features/devices/directory/device-name.ts';
+import type { HistoryAggregate } from '../../../src/features/history/api.ts';
+import { address } from '../../data/addresses.ts';
+import { get, messageOf } from '../../data/api.ts';
+import { joinLines, type Lines, type Span } from '../../ui/chart-lines.ts';
+import { titleOf } from '../devices/model-values.ts';
+import { resultToSeries, chartsMax, describeProperty, findHistory, type Series } from '../history/history-series.ts';
+import { choosePeriod, findSpan, type TimeRange } from '../history/time-range.ts';
+import { type ChartKind, listSums, toChartKind } from './total-kinds.ts';
 
 /** Parameters for loading the totals of a site. */
 export interface TotalsRequest extends TimeRange {

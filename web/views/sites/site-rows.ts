@@ -2,12 +2,12 @@
  * Groups devices and alarms into sites, for the console's Sites pages. A site is not stored anywhere: it is the set of
  * devices that have the same value for a label, such as `site=north`.
  */
-import { findTenant, toClusterName, toOwnName } from '../../../src/base/tenant-names.js';
-import type { DeviceInfo, DeviceState } from '../../../src/features/devices/api.js';
-import { listOtherLabels } from '../../../src/features/devices/api/display-name.js';
-import { findLabel } from '../../../src/features/devices/directory/device-info.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { compareNames } from '../../data/format.js';
+import { findTenant, toClusterName, toOwnName } from '../../../src/base/tenant-names.ts';
+import type { DeviceInfo, DeviceState } from '../../../src/features/devices/api.ts';
+import { listOtherLabels } from '../../../src/features/devices/api/display-name.ts';
+import { findLabel } from '../../../src/features/devices/directory/device-info.ts';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
+import { compareNames } from '../../data/format.ts';
 
 /** The fields of a device that the site pages need. */
 export type SiteDevice = Pick<DeviceInfo, 'device' | 'state' | 'labels'>;

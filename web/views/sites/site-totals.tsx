@@ -1,19 +1,19 @@
 import type { VNode } from 'preact';
-import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { HistoryAggregate } from '../../../src/features/history/api.js';
-import { linkWith, parameter } from '../../data/routing.js';
-import { useLoad } from '../../data/use-load.js';
-import { Card, Show } from '../../ui/basics.js';
-import { LinesChart } from '../../ui/chart.js';
-import { type Column, Table } from '../../ui/table.js';
-import { valueWithUnit } from '../devices/model-values.js';
-import { Select } from '../history/history-charts.js';
-import { HistoryNotes } from '../history/history-notes.js';
-import { splitNotes } from '../history/chart-marks.js';
-import { NoHistory } from '../history/no-history.js';
-import { goToRange, RangeBar, readRange } from '../history/range-bar.js';
-import { spanToRange } from '../history/time-range.js';
-import { loadTotals, type Total, type TotalsRequest } from './load-totals.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.ts';
+import type { HistoryAggregate } from '../../../src/features/history/api.ts';
+import { linkWith, parameter } from '../../data/routing.ts';
+import { useLoad } from '../../data/use-load.ts';
+import { Card, Show } from '../../ui/basics.tsx';
+import { LinesChart } from '../../ui/chart.tsx';
+import { type Column, Table } from '../../ui/table.tsx';
+import { valueWithUnit } from '../devices/model-values.ts';
+import { Select } from '../history/history-charts.tsx';
+import { HistoryNotes } from '../history/history-notes.tsx';
+import { splitNotes } from '../history/chart-marks.ts';
+import { NoHistory } from '../history/no-history.tsx';
+import { goToRange, RangeBar, readRange } from '../history/range-bar.tsx';
+import { spanToRange } from '../history/time-range.ts';
+import { loadTotals, type Total, type TotalsRequest } from './load-totals.ts';
 
 const defaultRange = '24h';
 const kinds = [

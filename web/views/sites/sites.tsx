@@ -1,18 +1,18 @@
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
-import type { ViewProps } from '../../data/cluster.js';
-import { numberToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/routing.js';
-import { canRead } from '../../data/session.js';
-import { Badge, Card, Link, NextStep, Notice, Show } from '../../ui/basics.js';
-import { Filter } from '../../ui/forms.js';
-import { Table } from '../../ui/table.js';
-import { compareUrgency, findDevice, useActiveAlarms } from '../alarms/alarm-info.js';
-import { Select } from '../history/history-charts.js';
-import { isOfSite, listLabelNames, type SiteDevice, type SiteRow, toSiteRows } from './site-rows.js';
-import { Site } from './site.js';
-import { siteDevicesMax, useDevices } from './use-devices.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
+import type { ViewProps } from '../../data/cluster.ts';
+import { numberToText } from '../../data/format.ts';
+import { linkTo, parameter } from '../../data/routing.ts';
+import { canRead } from '../../data/session.ts';
+import { Badge, Card, Link, NextStep, Notice, Show } from '../../ui/basics.tsx';
+import { Filter } from '../../ui/forms.tsx';
+import { Table } from '../../ui/table.tsx';
+import { compareUrgency, findDevice, useActiveAlarms } from '../alarms/alarm-info.ts';
+import { Select } from '../history/history-charts.tsx';
+import { isOfSite, listLabelNames, type SiteDevice, type SiteRow, toSiteRows } from './site-rows.ts';
+import { Site } from './site.tsx';
+import { siteDevicesMax, useDevices } from './use-devices.ts';
 
 const [rowsMax, namesMax] = [500, 100];
 

@@ -1,7 +1,7 @@
-import { address } from '../../data/addresses.js';
-import { get, type Loaded } from '../../data/api.js';
-import { useLoad } from '../../data/use-load.js';
-import type { SiteDevice } from './site-rows.js';
+import { address } from '../../data/addresses.ts';
+import { get, type Loaded } from '../../data/api.ts';
+import { useLoad } from '../../data/use-load.ts';
+import type { SiteDevice } from './site-rows.ts';
 
 /** Maximum number of devices that a site page loads. The page shows a notice if there are more. */
 export const siteDevicesMax = 10_000;

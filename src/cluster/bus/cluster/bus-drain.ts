@@ -1,12 +1,12 @@
-import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { sleep, waitFor } from '../../../base/time/waiting.js';
-import type { OpenStream } from '../../rpc/serving/call-drain.js';
-import type { BusCore } from '../bus-core.js';
-import type { InLane } from '../lanes/in-lane.js';
-import { Responder } from '../responder.js';
-import { hasOwnLane } from '../subscribe-options.js';
-import type { Subscriber } from '../subscriber.js';
-import type { ClusterOutlet } from './cluster-outlet.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { sleep, waitFor } from '../../../base/time/waiting.ts';
+import type { OpenStream } from '../../rpc/serving/call-drain.ts';
+import type { BusCore } from '../bus-core.ts';
+import type { InLane } from '../lanes/in-lane.ts';
+import { Responder } from '../responder.ts';
+import { hasOwnLane } from '../subscribe-options.ts';
+import type { Subscriber } from '../subscriber.ts';
+import type { ClusterOutlet } from './cluster-outlet.ts';
 
 /**
  * Time to wait for a peer's last events after it has confirmed the withdrawal. A peer sends events in a batch at the

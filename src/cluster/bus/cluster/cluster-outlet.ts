@@ -1,32 +1,32 @@
-import { ignoringSink } from '../../link/machine/ignoring-sink.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import { appendItem, noItems } from '../../../base/collections/append-item.js';
-import { ClusterError } from '../../../base/errors.js';
-import { WarningLog } from '../../../base/warning-log.js';
-import type { NodeId } from '../../../base/ids.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
-import type { TopicPattern } from '../../../base/topic.js';
-import type { CurrentGroupStrategy, RequestedPatterns } from '../api.js';
-import type { LaneCodec } from '../../../io/codec/api.js';
-import { streamErrorCodes, type IncomingStream, type Links, type StreamSink } from '../../link/api.js';
-import type { Membership } from '../../membership/api.js';
-import type { Metrics } from '../../../io/metrics/api.js';
-import type { SharedTable, Tables } from '../../table/api.js';
-import type { BusCore } from '../bus-core.js';
-import { BusMetrics } from '../bus-metrics.js';
-import { findByNode } from '../candidate.js';
-import type { ResolvedClusterBusOptions } from '../options.js';
-import { Deliverer } from './deliverer.js';
-import { EventEncoder, releaseEncoded } from '../lanes/event-encoder.js';
-import type { GroupInterest } from '../machine/interest-row.js';
-import { type InterestKind, InterestWriter, type InterestOwner } from './interest-writer.js';
-import { LaneAcceptor } from './lane-acceptor.js';
-import { type OutEvent, withGroups } from '../lanes/out-event.js';
-import type { OutLane } from '../lanes/out-lane.js';
-import { RunBuilder } from '../lanes/run-builder.js';
-import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from '../responses.js';
+import { ignoringSink } from '../../link/machine/ignoring-sink.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { appendItem, noItems } from '../../../base/collections/append-item.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { WarningLog } from '../../../base/warning-log.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { TopicPattern } from '../../../base/topic.ts';
+import type { CurrentGroupStrategy, RequestedPatterns } from '../api.ts';
+import type { LaneCodec } from '../../../io/codec/api.ts';
+import { streamErrorCodes, type IncomingStream, type Links, type StreamSink } from '../../link/api.ts';
+import type { Membership } from '../../membership/api.ts';
+import type { Metrics } from '../../../io/metrics/api.ts';
+import type { SharedTable, Tables } from '../../table/api.ts';
+import type { BusCore } from '../bus-core.ts';
+import { BusMetrics } from '../bus-metrics.ts';
+import { findByNode } from '../candidate.ts';
+import type { ResolvedClusterBusOptions } from '../options.ts';
+import { Deliverer } from './deliverer.ts';
+import { EventEncoder, releaseEncoded } from '../lanes/event-encoder.ts';
+import type { GroupInterest } from '../machine/interest-row.ts';
+import { type InterestKind, InterestWriter, type InterestOwner } from './interest-writer.ts';
+import { LaneAcceptor } from './lane-acceptor.ts';
+import { type OutEvent, withGroups } from '../lanes/out-event.ts';
+import type { OutLane } from '../lanes/out-lane.ts';
+import { RunBuilder } from '../lanes/run-builder.ts';
+import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from '../responses.ts';
 import type {
   EventCopy,
   NodeWinner,
@@ -36,18 +36,18 @@ import type {
   Route,
   SendResult,
   Winners,
-} from '../outlet.js';
-import type { ExplainedNode } from '../explain.js';
-import type { BusLinkInfo } from '../link-info.js';
-import type { Peer, PeerInterest } from './peer.js';
-import { PeerDirectory } from './peer-directory.js';
-import { serveRequestStream, sendRemoteRequest } from './remote-requests.js';
-import type { Responder } from '../responder.js';
-import { whenLinked } from './link-wait.js';
-import { assertGroupStrategy, type PeerRoute, withoutBypassed } from './routes.js';
-import { hasOwnLane } from '../subscribe-options.js';
-import type { Subscriber } from '../subscriber.js';
-import type { SubscriptionFilter } from '../subscription-filter.js';
+} from '../outlet.ts';
+import type { ExplainedNode } from '../explain.ts';
+import type { BusLinkInfo } from '../link-info.ts';
+import type { Peer, PeerInterest } from './peer.ts';
+import { PeerDirectory } from './peer-directory.ts';
+import { serveRequestStream, sendRemoteRequest } from './remote-requests.ts';
+import type { Responder } from '../responder.ts';
+import { whenLinked } from './link-wait.ts';
+import { assertGroupStrategy, type PeerRoute, withoutBypassed } from './routes.ts';
+import { hasOwnLane } from '../subscribe-options.ts';
+import type { Subscriber } from '../subscriber.ts';
+import type { SubscriptionFilter } from '../subscription-filter.ts';
 
 export interface ClusterOutletDeps {
   readonly clock: Clock;

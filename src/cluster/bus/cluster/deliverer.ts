@@ -1,19 +1,19 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { appendItem, noItems } from '../../../base/collections/append-item.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { parsePattern } from '../../../base/topic.js';
-import { findKnownBytes, rememberBytes } from '../../../io/codec/known-bytes.js';
-import { type EventHead, handledCode } from '../machine/bus-frame.js';
-import type { BusCore } from '../bus-core.js';
-import type { BusMetrics } from '../bus-metrics.js';
-import { bypassHeader, groupOnlyMark } from '../bypass-mark.js';
-import { type EventMetadata, noHeaders, SharedEvent } from '../event.js';
-import { Barrier } from '../barrier.js';
-import type { ReceivedEvent, DecodedValue } from '../lanes/in-lane.js';
-import type { Peer } from './peer.js';
-import type { Recipients, DeliveryPlan } from '../delivery-plan.js';
-import type { Subscriber } from '../subscriber.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { appendItem, noItems } from '../../../base/collections/append-item.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { parsePattern } from '../../../base/topic.ts';
+import { findKnownBytes, rememberBytes } from '../../../io/codec/known-bytes.ts';
+import { type EventHead, handledCode } from '../machine/bus-frame.ts';
+import type { BusCore } from '../bus-core.ts';
+import type { BusMetrics } from '../bus-metrics.ts';
+import { bypassHeader, groupOnlyMark } from '../bypass-mark.ts';
+import { type EventMetadata, noHeaders, SharedEvent } from '../event.ts';
+import { Barrier } from '../barrier.ts';
+import type { ReceivedEvent, DecodedValue } from '../lanes/in-lane.ts';
+import type { Peer } from './peer.ts';
+import type { Recipients, DeliveryPlan } from '../delivery-plan.ts';
+import type { Subscriber } from '../subscriber.ts';
 
 /**
  * Delivers events from other nodes to the subscriptions of this node. Decodes an event once, and only if it has a

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../base/clock.js';
-import { assert } from '../../../base/assert.js';
+import type { Clock } from '../../../base/clock.ts';
+import { assert } from '../../../base/assert.ts';
 import type {
   BusAudience,
   BusForwarding,
@@ -7,16 +7,16 @@ import type {
   Forwarded,
   PublishOptions,
   RequestedPatterns,
-} from '../api.js';
-import type { BusCore } from '../bus-core.js';
-import { noHeaders, SharedEvent } from '../event.js';
-import { hasGroupsToChoose } from '../group-election.js';
-import { Subscriber } from '../subscriber.js';
-import { SubscriptionHandle } from '../subscription.js';
-import type { ClusterOutlet, PlainExtras } from './cluster-outlet.js';
-import type { Peer } from './peer.js';
-import type { PeerRoute } from './routes.js';
-import { SharedConfirmation } from './shared-confirmation.js';
+} from '../api.ts';
+import type { BusCore } from '../bus-core.ts';
+import { noHeaders, SharedEvent } from '../event.ts';
+import { hasGroupsToChoose } from '../group-election.ts';
+import { Subscriber } from '../subscriber.ts';
+import { SubscriptionHandle } from '../subscription.ts';
+import type { ClusterOutlet, PlainExtras } from './cluster-outlet.ts';
+import type { Peer } from './peer.ts';
+import type { PeerRoute } from './routes.ts';
+import { SharedConfirmation } from './shared-confirmation.ts';
 
 export interface ForwardingDeps {
   readonly clock: Clock;

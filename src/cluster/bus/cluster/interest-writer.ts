@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import { hashText } from '../../../base/hash.js';
-import type { TopicPartition } from '../../../base/partition.js';
+import type { Clock } from '../../../base/clock.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { TopicPartition } from '../../../base/partition.ts';
 import {
   bucketOf,
   findInterestKey,
@@ -12,12 +12,12 @@ import {
   writePatternInterest,
   type GroupInterest,
   type InterestKey,
-} from '../machine/interest-row.js';
-import type { RequestedPatterns } from '../api.js';
-import { PatternSummary } from '../machine/pattern-summary.js';
-import type { SharedTable } from '../../table/api.js';
-import { hasOwnLane, laneBatchMax, type ResolvedGroup, type ResolvedSubscribeOptions } from '../subscribe-options.js';
-import { captureIndexOf, type SubscriptionFilter } from '../subscription-filter.js';
+} from '../machine/interest-row.ts';
+import type { RequestedPatterns } from '../api.ts';
+import { PatternSummary } from '../machine/pattern-summary.ts';
+import type { SharedTable } from '../../table/api.ts';
+import { hasOwnLane, laneBatchMax, type ResolvedGroup, type ResolvedSubscribeOptions } from '../subscribe-options.ts';
+import { captureIndexOf, type SubscriptionFilter } from '../subscription-filter.ts';
 
 /** The part of a subscription or responder that peers must know. */
 export interface InterestOwner {

@@ -1,5 +1,5 @@
-import { laneBatchMax } from '../subscribe-options.js';
-import type { Subscriber } from '../subscriber.js';
+import { laneBatchMax } from '../subscribe-options.ts';
+import type { Subscriber } from '../subscriber.ts';
 
 /**
  * Backpressure across nodes for one subscription with `overflow: 'block'`. Each peer sends to it on its own channel, or

@@ -1,8 +1,8 @@
-import type { CancelTimer, Clock } from '../../../base/clock.js';
-import type { Gauge, Metrics } from '../../../io/metrics/api.js';
-import { keepUpdated } from '../../../io/metrics/metric-updates.js';
-import type { BusLinkInfo } from '../link-info.js';
-import { busMetrics } from '../bus-metrics.js';
+import type { CancelTimer, Clock } from '../../../base/clock.ts';
+import type { Gauge, Metrics } from '../../../io/metrics/api.ts';
+import { keepUpdated } from '../../../io/metrics/metric-updates.ts';
+import type { BusLinkInfo } from '../link-info.ts';
+import { busMetrics } from '../bus-metrics.ts';
 
 /**
  * Exports the backlog of events for each peer as gauges: the number of unacknowledged events, and the memory that they

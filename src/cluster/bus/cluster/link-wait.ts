@@ -1,7 +1,7 @@
-import { after, type Clock } from '../../../base/clock.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Links } from '../../link/api.js';
-import type { Membership } from '../../membership/api.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Links } from '../../link/api.ts';
+import type { Membership } from '../../membership/api.ts';
 
 export interface LinkWaitDeps {
   readonly clock: Clock;

@@ -1,14 +1,14 @@
-import type { NodeId } from '../../../base/ids.js';
-import { findInterestKey, type GroupInterest } from '../machine/interest-row.js';
-import type { Link, LinkEvent } from '../../link/api.js';
-import type { MemberEvent, Membership } from '../../membership/api.js';
-import type { TableChange } from '../../table/api.js';
-import type { LaneCodec } from '../../../io/codec/api.js';
-import { lanesOfNodeMax } from '../subscribe-options.js';
-import { OutLane, type OutLaneHost } from '../lanes/out-lane.js';
-import { Peer } from './peer.js';
-import type { ResolvedClusterBusOptions } from '../options.js';
-import { Routes } from './routes.js';
+import type { NodeId } from '../../../base/ids.ts';
+import { findInterestKey, type GroupInterest } from '../machine/interest-row.ts';
+import type { Link, LinkEvent } from '../../link/api.ts';
+import type { MemberEvent, Membership } from '../../membership/api.ts';
+import type { TableChange } from '../../table/api.ts';
+import type { LaneCodec } from '../../../io/codec/api.ts';
+import { lanesOfNodeMax } from '../subscribe-options.ts';
+import { OutLane, type OutLaneHost } from '../lanes/out-lane.ts';
+import { Peer } from './peer.ts';
+import type { ResolvedClusterBusOptions } from '../options.ts';
+import { Routes } from './routes.ts';
 
 export interface PeerDirectoryDeps {
   readonly membership: Membership;

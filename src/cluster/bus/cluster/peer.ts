@@ -1,13 +1,13 @@
-import { isSameNode, type NodeId } from '../../../base/ids.js';
-import { ReceiveWindow } from '../machine/receive-window.js';
-import type { LaneInterest, PatternInterest } from '../machine/interest-row.js';
-import type { Link } from '../../link/api.js';
-import { noHeaders, type EventMetadata } from '../event.js';
-import { HandledReports } from '../lanes/handled-reports.js';
-import type { InLane, PeerDictionary } from '../lanes/in-lane.js';
-import type { LaneHello } from '../lanes/lane-hello.js';
-import type { OutLane } from '../lanes/out-lane.js';
-import { PendingRequests } from './pending-requests.js';
+import { isSameNode, type NodeId } from '../../../base/ids.ts';
+import { ReceiveWindow } from '../machine/receive-window.ts';
+import type { LaneInterest, PatternInterest } from '../machine/interest-row.ts';
+import type { Link } from '../../link/api.ts';
+import { noHeaders, type EventMetadata } from '../event.ts';
+import { HandledReports } from '../lanes/handled-reports.ts';
+import type { InLane, PeerDictionary } from '../lanes/in-lane.ts';
+import type { LaneHello } from '../lanes/lane-hello.ts';
+import type { OutLane } from '../lanes/out-lane.ts';
+import { PendingRequests } from './pending-requests.ts';
 
 /**
  * The state that the bus keeps for another node: the lanes in both directions, and the subscriptions that the node has

@@ -1,4 +1,4 @@
-import type { ResponseSink, ResponseSource } from '../responses.js';
+import type { ResponseSink, ResponseSource } from '../responses.ts';
 
 /** Counts this node's open requests to one peer's responders, for each group with the strategy `least-pending`. */
 export class PendingRequests {

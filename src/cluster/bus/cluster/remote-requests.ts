@@ -9,12 +9,12 @@
  * An error says whether the handler may have run: `not-executed` if the request was never written to the link, and
  * `link-lost` if the link ended afterwards.
  */
-import { ignoringSink } from '../../link/machine/ignoring-sink.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import { after } from '../../../base/clock.js';
-import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../../base/error-body.js';
-import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.js';
+import { ignoringSink } from '../../link/machine/ignoring-sink.ts';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { after } from '../../../base/clock.ts';
+import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../../base/error-body.ts';
+import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.ts';
 import {
   eventBytesMax,
   receivingGroupsMax,
@@ -22,15 +22,15 @@ import {
   headersMax,
   topicLengthMax,
   wireVersionMin,
-} from '../../../base/limits.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { findTopicError } from '../../../base/topic.js';
-import type { LaneCodec } from '../../../io/codec/api.js';
-import { isLongInput, isLongValue, LongValueQueue, toQueueDecoder } from '../../../io/codec/long-value-queue.js';
-import { takePackedPart } from '../../../io/codec/packed-parts.js';
-import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.js';
-import { noHeaders } from '../event.js';
-import { responseCredit, noResponses, type ResponseSink, type ResponseSource, type BusRequest } from '../responses.js';
+} from '../../../base/limits.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { findTopicError } from '../../../base/topic.ts';
+import type { LaneCodec } from '../../../io/codec/api.ts';
+import { isLongInput, isLongValue, LongValueQueue, toQueueDecoder } from '../../../io/codec/long-value-queue.ts';
+import { takePackedPart } from '../../../io/codec/packed-parts.ts';
+import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.ts';
+import { noHeaders } from '../event.ts';
+import { responseCredit, noResponses, type ResponseSink, type ResponseSource, type BusRequest } from '../responses.ts';
 
 /** Sends a request to another node, and passes its responses to `sink`. */
 export function sendRemoteRequest(

@@ -1,7 +1,7 @@
-import { hashText } from '../../../base/hash.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findTopicPartition } from '../../../base/partition.js';
-import { parsePattern, topicToSegments, type TopicPattern } from '../../../base/topic.js';
+import { hashText } from '../../../base/hash.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTopicPartition } from '../../../base/partition.ts';
+import { parsePattern, topicToSegments, type TopicPattern } from '../../../base/topic.ts';
 import {
   bucketOf,
   findInterestKey,
@@ -11,17 +11,17 @@ import {
   type GroupInterest,
   type InterestKey,
   type PatternInterest,
-} from '../machine/interest-row.js';
-import { isFreeStrategy, type Progress } from '../machine/group.js';
-import { TopicTrie } from '../machine/topic-trie.js';
-import type { CurrentGroupStrategy } from '../api.js';
-import { type Followers, isHistoryRecordTopic, namesHistoryTopics } from '../followers.js';
-import type { NumberedTopic } from '../lanes/event-encoder.js';
-import { findLatestProgress } from '../member-progress.js';
-import type { RemoteResponder, Route, RouteGroup, RouteLane, RouteMember } from '../outlet.js';
-import type { InterestKind } from './interest-writer.js';
-import type { Peer, PeerInterest } from './peer.js';
-import { emptyReceipt } from '../delivery-plan.js';
+} from '../machine/interest-row.ts';
+import { isFreeStrategy, type Progress } from '../machine/group.ts';
+import { TopicTrie } from '../machine/topic-trie.ts';
+import type { CurrentGroupStrategy } from '../api.ts';
+import { type Followers, isHistoryRecordTopic, namesHistoryTopics } from '../followers.ts';
+import type { NumberedTopic } from '../lanes/event-encoder.ts';
+import { findLatestProgress } from '../member-progress.ts';
+import type { RemoteResponder, Route, RouteGroup, RouteLane, RouteMember } from '../outlet.ts';
+import type { InterestKind } from './interest-writer.ts';
+import type { Peer, PeerInterest } from './peer.ts';
+import { emptyReceipt } from '../delivery-plan.ts';
 
 /** A route with the peers and lanes to send to. */
 export interface PeerRoute extends Route, NumberedTopic {

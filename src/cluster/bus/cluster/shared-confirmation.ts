@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import type { ConfirmListener, ConfirmOutcome, EventCopy } from '../outlet.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import type { ConfirmListener, ConfirmOutcome, EventCopy } from '../outlet.ts';
 
 /**
  * One delivery confirmation for many events that the MQTT broker forwards to other nodes, which is much cheaper than a

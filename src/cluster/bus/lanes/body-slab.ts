@@ -1,4 +1,4 @@
-import { ByteWriter, retainedBytesMax } from '../../../base/bytes.js';
+import { ByteWriter, retainedBytesMax } from '../../../base/bytes.ts';
 
 /**
  * A slab allocator for encoded events that wait for another node's acknowledgement. `EventEncoder` writes into it, and

@@ -1,15 +1,15 @@
-import { type ByteWriter, retainedBytesMax } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { eventBytesMax } from '../../../base/limits.js';
-import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.js';
-import { TopicNumbers } from '../machine/topic-numbers.js';
-import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.js';
-import { findKnownBytes, packKnown } from '../../../io/codec/known-bytes.js';
-import { writePacked } from '../../../io/codec/msgpack-forms.js';
-import { BodySlab, type OpenChunk } from './body-slab.js';
-import { noHeaders } from '../event.js';
-import type { OutEvent } from './out-event.js';
-import type { Outgoing } from '../outlet.js';
+import { type ByteWriter, retainedBytesMax } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { eventBytesMax } from '../../../base/limits.ts';
+import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.ts';
+import { TopicNumbers } from '../machine/topic-numbers.ts';
+import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.ts';
+import { findKnownBytes, packKnown } from '../../../io/codec/known-bytes.ts';
+import { writePacked } from '../../../io/codec/msgpack-forms.ts';
+import { BodySlab, type OpenChunk } from './body-slab.ts';
+import { noHeaders } from '../event.ts';
+import type { OutEvent } from './out-event.ts';
+import type { Outgoing } from '../outlet.ts';
 
 /**
  * Caches the id that replaces a topic string on the wire. The cached route of each topic implements this interface, so

@@ -1,13 +1,13 @@
-import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { appendItem, noItems } from '../../../base/collections/append-item.js';
-import { receivingGroupsMax, topicLengthMax } from '../../../base/limits.js';
-import { RepeatedStringReader } from '../../../base/repeated-string-reader.js';
-import { findBusTenant } from '../../../base/tenant-names.js';
-import { OrderedTaskQueue } from '../../../base/time/ordered-task-queue.js';
-import type { Sliced, SliceQueue } from '../../../base/time/slices.js';
-import { findTopicError } from '../../../base/topic.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { appendItem, noItems } from '../../../base/collections/append-item.ts';
+import { receivingGroupsMax, topicLengthMax } from '../../../base/limits.ts';
+import { RepeatedStringReader } from '../../../base/repeated-string-reader.ts';
+import { findBusTenant } from '../../../base/tenant-names.ts';
+import { OrderedTaskQueue } from '../../../base/time/ordered-task-queue.ts';
+import type { Sliced, SliceQueue } from '../../../base/time/slices.ts';
+import { findTopicError } from '../../../base/topic.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
 import {
   beginFrame,
   findPlainTopicId,
@@ -23,16 +23,16 @@ import {
   writeRecord,
   type EventHead,
   type RecordEffects,
-} from '../machine/bus-frame.js';
-import { ackDelayMs, ackEventsMax, type MissingRange, type ReceiveWindow } from '../machine/receive-window.js';
-import { topicNumbersMax } from '../machine/topic-numbers.js';
-import type { LaneDecoder } from '../../../io/codec/api.js';
-import { createEmptyContext } from '../../../io/nodejs/async-context.js';
-import type { Stream, StreamSink } from '../../link/api.js';
-import { Barrier } from '../barrier.js';
-import type { HandledReports } from './handled-reports.js';
-import { laneDeliveryWeight } from './lane-load.js';
-import { LoadReporter } from './load-reporter.js';
+} from '../machine/bus-frame.ts';
+import { ackDelayMs, ackEventsMax, type MissingRange, type ReceiveWindow } from '../machine/receive-window.ts';
+import { topicNumbersMax } from '../machine/topic-numbers.ts';
+import type { LaneDecoder } from '../../../io/codec/api.ts';
+import { createEmptyContext } from '../../../io/nodejs/async-context.ts';
+import type { Stream, StreamSink } from '../../link/api.ts';
+import { Barrier } from '../barrier.ts';
+import type { HandledReports } from './handled-reports.ts';
+import { laneDeliveryWeight } from './lane-load.ts';
+import { LoadReporter } from './load-reporter.ts';
 
 /** Decoding state that all incoming lanes of one peer share: the codec's definitions and the topics by id. */
 export interface PeerDictionary {

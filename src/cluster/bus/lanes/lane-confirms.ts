@@ -1,6 +1,6 @@
-import { handledCode } from '../machine/bus-frame.js';
-import type { ConfirmOutcome, ConfirmListener, EventCopy } from '../outlet.js';
-import { PendingConfirms } from './pending-confirms.js';
+import { handledCode } from '../machine/bus-frame.ts';
+import type { ConfirmOutcome, ConfirmListener, EventCopy } from '../outlet.ts';
+import { PendingConfirms } from './pending-confirms.ts';
 
 /**
  * Matches the responses of a peer to the `publishConfirmed` calls that wait for them, for one outgoing *lane*: the

@@ -1,9 +1,9 @@
-import { ByteWriter, emptyBytes, retainedBytesMax } from '../../../base/bytes.js';
-import { wireVersionMin } from '../../../base/limits.js';
-import { beginFrame, recordKind, writeNumberRecord, writeRecord } from '../machine/bus-frame.js';
-import type { SendWindow } from '../machine/send-window.js';
-import type { Stream } from '../../link/api.js';
-import { type OutEvent, writeWonHead } from './out-event.js';
+import { ByteWriter, emptyBytes, retainedBytesMax } from '../../../base/bytes.ts';
+import { wireVersionMin } from '../../../base/limits.ts';
+import { beginFrame, recordKind, writeNumberRecord, writeRecord } from '../machine/bus-frame.ts';
+import type { SendWindow } from '../machine/send-window.ts';
+import type { Stream } from '../../link/api.ts';
+import { type OutEvent, writeWonHead } from './out-event.ts';
 
 /**
  * Builds the frames of one outgoing *lane*, the RSocket channel on which this node sends events to a peer. A *frame* is

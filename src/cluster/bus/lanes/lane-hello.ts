@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { wireVersionMin } from '../../../base/limits.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { wireVersionMin } from '../../../base/limits.ts';
 
 /**
  * The first message on a *lane*, the RSocket channel on which one node sends numbered events to another. The sender

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../base/clock.js';
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import { findBusTenant } from '../../../base/tenant-names.js';
-import type { Link } from '../../link/api.js';
-import { tenantTurnsOf } from '../tenant-turns.js';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import { findBusTenant } from '../../../base/tenant-names.ts';
+import type { Link } from '../../link/api.ts';
+import { tenantTurnsOf } from '../tenant-turns.ts';
 
 /**
  * A node announces this capability if it immediately acknowledges a tenant's event that goes to several groups. Older

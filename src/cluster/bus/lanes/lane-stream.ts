@@ -1,7 +1,7 @@
-import { ByteReader, emptyBytes } from '../../../base/bytes.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { readFrame, type RecordEffects } from '../machine/bus-frame.js';
-import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.js';
+import { ByteReader, emptyBytes } from '../../../base/bytes.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { readFrame, type RecordEffects } from '../machine/bus-frame.ts';
+import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.ts';
 
 /** Callbacks through which an outgoing lane observes its current channel. */
 export interface LaneStreamOwner {

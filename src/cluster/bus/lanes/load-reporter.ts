@@ -1,7 +1,7 @@
-import type { ByteWriter } from '../../../base/bytes.js';
-import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
-import { writeLoadRecord } from '../machine/bus-frame.js';
-import { ackDelayMs } from '../machine/receive-window.js';
+import type { ByteWriter } from '../../../base/bytes.ts';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
+import { writeLoadRecord } from '../machine/bus-frame.ts';
+import { ackDelayMs } from '../machine/receive-window.ts';
 
 /**
  * A publisher without this capability gets no reports. It compares only unacknowledged events, so the early

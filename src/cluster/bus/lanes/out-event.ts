@@ -1,9 +1,9 @@
-import type { ByteWriter } from '../../../base/bytes.js';
-import { utf8Length } from '../../../base/text.js';
-import { recordKind, varintBytes } from '../machine/bus-frame.js';
-import type { LaneEncoder } from '../../../io/codec/api.js';
-import type { ConfirmListener, Outgoing } from '../outlet.js';
-import type { BodyChunk } from './body-slab.js';
+import type { ByteWriter } from '../../../base/bytes.ts';
+import { utf8Length } from '../../../base/text.ts';
+import { recordKind, varintBytes } from '../machine/bus-frame.ts';
+import type { LaneEncoder } from '../../../io/codec/api.ts';
+import type { ConfirmListener, Outgoing } from '../outlet.ts';
+import type { BodyChunk } from './body-slab.ts';
 
 /**
  * An encoded event that is queued on one *lane*, the channel that carries events to a peer. Its encoded form, the

@@ -1,20 +1,20 @@
-import { type ByteReader, retainedBytesMax } from '../../../base/bytes.js';
-import { after, type Clock } from '../../../base/clock.js';
-import { readGroupName, recordKind } from '../machine/bus-frame.js';
-import { ackEventsMax } from '../machine/receive-window.js';
-import { SendWindow, type NumberRange, type SendWindowLimits } from '../machine/send-window.js';
-import type { Link, StreamFault } from '../../link/api.js';
-import { LaneConfirms } from './lane-confirms.js';
-import { writeHello } from './lane-hello.js';
-import { LaneFrames } from './lane-frames.js';
-import { LaneLoad } from './lane-load.js';
-import { LaneStream, type LaneStreamOwner } from './lane-stream.js';
-import type { OutEvent } from './out-event.js';
-import type { Progress } from '../machine/group.js';
-import { PendingEvents } from './pending-events.js';
-import type { RunBuilder } from './run-builder.js';
-import { StuckWatch } from './stuck-watch.js';
-import { WrittenWatch } from './written-watch.js';
+import { type ByteReader, retainedBytesMax } from '../../../base/bytes.ts';
+import { after, type Clock } from '../../../base/clock.ts';
+import { readGroupName, recordKind } from '../machine/bus-frame.ts';
+import { ackEventsMax } from '../machine/receive-window.ts';
+import { SendWindow, type NumberRange, type SendWindowLimits } from '../machine/send-window.ts';
+import type { Link, StreamFault } from '../../link/api.ts';
+import { LaneConfirms } from './lane-confirms.ts';
+import { writeHello } from './lane-hello.ts';
+import { LaneFrames } from './lane-frames.ts';
+import { LaneLoad } from './lane-load.ts';
+import { LaneStream, type LaneStreamOwner } from './lane-stream.ts';
+import type { OutEvent } from './out-event.ts';
+import type { Progress } from '../machine/group.ts';
+import { PendingEvents } from './pending-events.ts';
+import type { RunBuilder } from './run-builder.ts';
+import { StuckWatch } from './stuck-watch.ts';
+import { WrittenWatch } from './written-watch.ts';
 
 /** Services and callbacks that the bus provides to its outgoing lanes. */
 export interface OutLaneHost {

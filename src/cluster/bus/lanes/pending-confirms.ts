@@ -1,4 +1,4 @@
-import type { ConfirmListener, EventCopy } from '../outlet.js';
+import type { ConfirmListener, EventCopy } from '../outlet.ts';
 
 /** A pending confirmation. `confirming` becomes `undefined` once it is settled or its publisher stops waiting. */
 export interface PendingConfirm {

@@ -1,8 +1,8 @@
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import type { Clock } from '../../../base/clock.js';
-import { TurnClock } from '../../../base/time/turn-clock.js';
-import type { Progress } from '../machine/group.js';
-import { MemberProgress } from '../member-progress.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { TurnClock } from '../../../base/time/turn-clock.ts';
+import type { Progress } from '../machine/group.ts';
+import { MemberProgress } from '../member-progress.ts';
 
 /**
  * Counts the pending events of each `least-pending` group at the other end of one *lane*, the channel that carries

@@ -1,4 +1,4 @@
-import type { OutEvent } from './out-event.js';
+import type { OutEvent } from './out-event.ts';
 
 /**
  * Joins the events of a burst into a *run*, which each lane to a peer stores, frames and releases as one item. The work

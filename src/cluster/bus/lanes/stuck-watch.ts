@@ -1,4 +1,4 @@
-import type { StreamFault } from '../../link/api.js';
+import type { StreamFault } from '../../link/api.ts';
 
 /**
  * Detects a lane that makes no progress. A *lane* sends numbered events to a peer over an RSocket channel, and after a

@@ -1,6 +1,6 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import type { Link } from '../../link/api.js';
-import type { LaneConfirms } from './lane-confirms.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import type { Link } from '../../link/api.ts';
+import type { LaneConfirms } from './lane-confirms.ts';
 
 /**
  * Settles the `publishConfirmed` calls with the level `written`, which wait until the operating system has accepted the

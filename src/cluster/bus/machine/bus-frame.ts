@@ -4,8 +4,8 @@
  * one gets each event; the publisher chooses its node. An *epoch* is one start of a node, and a *definition* is state
  * of the codec, such as an object shape, that later values refer to.
  */
-import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
-import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../../../base/limits.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
+import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../../../base/limits.ts';
 
 /**
  * The wire format of a bus lane. Each item of the stream is one frame, and a frame contains records.

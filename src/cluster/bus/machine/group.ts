@@ -3,9 +3,9 @@
  * nodes, of which only one gets each event or request. The same function is used twice: first to choose a node, and
  * then to choose among the members on that node.
  */
-import { findRendezvous } from '../../../base/rendezvous.js';
-import type { Random } from '../../../base/random.js';
-import type { CurrentGroupStrategy, GroupStrategy } from '../api.js';
+import { findRendezvous } from '../../../base/rendezvous.ts';
+import type { Random } from '../../../base/random.ts';
+import type { CurrentGroupStrategy, GroupStrategy } from '../api.ts';
 
 /** A possible receiver of a group's event: a node with members of the group, or one member on a node. */
 export interface Candidate {

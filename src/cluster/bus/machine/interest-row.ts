@@ -7,10 +7,10 @@
  * on which a peer sends events. Ordinary subscriptions share one, and a subscription with `overflow: 'block'` has its
  * own.
  */
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { topicAlternativesMax, topicLengthMax } from '../../../base/limits.js';
-import type { TopicPartition } from '../../../base/partition.js';
-import { type CurrentGroupStrategy, groupStrategies } from '../api.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { topicAlternativesMax, topicLengthMax } from '../../../base/limits.ts';
+import type { TopicPartition } from '../../../base/partition.ts';
+import { type CurrentGroupStrategy, groupStrategies } from '../api.ts';
 
 /**
  * The key of a row in the interest table, in which a node announces its subscriptions. The first letter is the kind of

@@ -1,7 +1,7 @@
-import { hashText } from '../../../base/hash.js';
-import { topicSegmentsMax } from '../../../base/limits.js';
-import { topicToSegments } from '../../../base/topic.js';
-import { bucketOf, type InterestKey, interestKeyToString } from './interest-row.js';
+import { hashText } from '../../../base/hash.ts';
+import { topicSegmentsMax } from '../../../base/limits.ts';
+import { topicToSegments } from '../../../base/topic.ts';
+import { bucketOf, type InterestKey, interestKeyToString } from './interest-row.ts';
 
 /** Called when the reference count of a row, or of one hash in it, changes by one. */
 export type SummaryChange = (row: InterestKey, hash: number | undefined, by: 1 | -1) => void;

@@ -3,7 +3,7 @@
  * its last branch, its *tail*, get no trie nodes and are compared directly. For example, in many patterns of the form
  * `/device/ID/report/**`, the tail after each id is `report/**`.
  */
-import type { TopicScan } from './topic-scan.js';
+import type { TopicScan } from './topic-scan.ts';
 
 /** The suffix of a pattern after its last branch in the trie. Patterns with equal suffixes share one object. */
 export interface PatternTail {

@@ -1,5 +1,5 @@
-import { emptySlots } from '../../../base/collections/empty-slots.js';
-import { hashPart } from '../../../base/hash.js';
+import { emptySlots } from '../../../base/collections/empty-slots.ts';
+import { hashPart } from '../../../base/hash.ts';
 
 /**
  * A hash table from topic segments to values, for trie nodes with very many children. A `Map` needs three memory

@@ -3,10 +3,10 @@
  * Each edge is one segment: a literal, `*` for any one segment, or `**` for any number of them. A *value* is what the
  * caller stores under a pattern, such as a subscription.
  */
-import { SegmentTable } from './segment-table.js';
-import type { PatternTail } from './pattern-tail.js';
-import { matchesTail } from './pattern-tail.js';
-import type { TopicScan } from './topic-scan.js';
+import { SegmentTable } from './segment-table.ts';
+import type { PatternTail } from './pattern-tail.ts';
+import { matchesTail } from './pattern-tail.ts';
+import type { TopicScan } from './topic-scan.ts';
 
 /**
  * A node of the trie of wildcard patterns. The part of a pattern that no other pattern shares is stored as the `tail`

@@ -1,4 +1,4 @@
-import { hashText } from '../../../base/hash.js';
+import { hashText } from '../../../base/hash.ts';
 
 /**
  * Assigns ids to the topics that this node publishes, so that a link carries each topic string only once. A topic gets

@@ -1,5 +1,5 @@
-import { mixHash } from '../../../base/hash.js';
-import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
+import { mixHash } from '../../../base/hash.ts';
+import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.ts';
 
 /**
  * Prepares a topic for matching in `TopicTrie`. It validates the topic, finds its segments and hashes it, in one pass

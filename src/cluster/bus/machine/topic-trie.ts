@@ -1,5 +1,5 @@
-import { normalizeTopic, topicToSegments, type TopicPattern } from '../../../base/topic.js';
-import { patternsOverlap } from './pattern-overlap.js';
+import { normalizeTopic, topicToSegments, type TopicPattern } from '../../../base/topic.ts';
+import { patternsOverlap } from './pattern-overlap.ts';
 import {
   addChild,
   addLeaf,
@@ -14,9 +14,9 @@ import {
   TrieNode,
   visitValueSets,
   walkTopic,
-} from './topic-node.js';
-import { isTail, PatternTails } from './pattern-tail.js';
-import { TopicScan } from './topic-scan.js';
+} from './topic-node.ts';
+import { isTail, PatternTails } from './pattern-tail.ts';
+import { TopicScan } from './topic-scan.ts';
 
 /**
  * The routing index of the bus: maps patterns to values of type `T`, such as subscriptions, and finds those that match

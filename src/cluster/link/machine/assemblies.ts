@@ -1,7 +1,7 @@
-import type { PayloadView } from '../../../base/payload-view.js';
-import { Assembly } from './assembly.js';
-import type { EngineOptions } from './rsocket-options.js';
-import type { SlabPool } from './send-buffer.js';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { Assembly } from './assembly.ts';
+import type { EngineOptions } from './rsocket-options.ts';
+import type { SlabPool } from './send-buffer.ts';
 
 /** The part of a stream that holds its partly received payload. */
 export interface AssemblyHolder {

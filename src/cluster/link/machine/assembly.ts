@@ -1,6 +1,6 @@
-import type { PayloadView } from '../../../base/payload-view.js';
-import { typePayload } from './frame.js';
-import type { SlabPool } from './send-buffer.js';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { typePayload } from './frame.ts';
+import type { SlabPool } from './send-buffer.ts';
 
 /**
  * Reassembles one RSocket payload that arrives in fragments. All metadata comes before the data, so both are collected

@@ -1,10 +1,10 @@
-import type { PayloadView } from '../../../base/payload-view.js';
-import { bytesToText } from '../../../base/text.js';
-import type { RsocketEffects } from './rsocket-effects.js';
-import * as frame from './frame.js';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { bytesToText } from '../../../base/text.ts';
+import type { RsocketEffects } from './rsocket-effects.ts';
+import * as frame from './frame.ts';
 
-import { decodeSetup, isSetupRefusal } from './setup.js';
-import type { RsocketCounters } from './stream.js';
+import { decodeSetup, isSetupRefusal } from './setup.ts';
+import type { RsocketCounters } from './stream.ts';
 
 /** The engine, as `ConnectionFrames` sees it. */
 export interface ConnectionHost {

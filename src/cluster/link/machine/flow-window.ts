@@ -8,7 +8,7 @@
  * peer still gets the full rate. The minimum window is small while small frames share the connection, and 16 times
  * larger otherwise, because a small window costs a large payload a tenth more CPU time.
  */
-import type { MonotonicMs } from '../../../base/clock.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
 
 /** The window of one connection. */
 export class FlowWindow {

@@ -1,5 +1,5 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import { readU24 } from './frame.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { readU24 } from './frame.ts';
 
 /**
  * Splits the received bytes of a connection into RSocket frames, each of which begins with a 3-byte length. A frame

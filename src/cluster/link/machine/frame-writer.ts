@@ -1,5 +1,5 @@
-import * as frame from './frame.js';
-import type { SendBuffer } from './send-buffer.js';
+import * as frame from './frame.ts';
+import type { SendBuffer } from './send-buffer.ts';
 
 /**
  * Encodes short RSocket frames directly into the slab (the current pooled buffer) of a connection's `SendBuffer`. The

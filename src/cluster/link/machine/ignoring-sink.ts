@@ -1,4 +1,4 @@
-import type { StreamSink } from '../api.js';
+import type { StreamSink } from '../api.ts';
 
 /**
  * A stream listener that ignores every event, for RSocket streams that were rejected or whose responses are not needed.

@@ -1,16 +1,16 @@
-import type { PayloadView } from '../../../base/payload-view.js';
-import { plainErrorBody } from '../../../base/error-body.js';
-import { textToBytes } from '../../../base/text.js';
-import { type StreamSink, streamErrorCodes } from '../api.js';
-import { Assemblies } from './assemblies.js';
-import * as frame from './frame.js';
-import { interactionOf } from './interaction.js';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { plainErrorBody } from '../../../base/error-body.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { type StreamSink, streamErrorCodes } from '../api.ts';
+import { Assemblies } from './assemblies.ts';
+import * as frame from './frame.ts';
+import { interactionOf } from './interaction.ts';
 
-import type { EngineOptions } from './rsocket-options.js';
-import type { PendingRequest } from './pending-request.js';
-import type { SlabPool } from './send-buffer.js';
-import { RsocketStream, type StreamHost } from './stream.js';
-import type { Streams } from './streams.js';
+import type { EngineOptions } from './rsocket-options.ts';
+import type { PendingRequest } from './pending-request.ts';
+import type { SlabPool } from './send-buffer.ts';
+import { RsocketStream, type StreamHost } from './stream.ts';
+import type { Streams } from './streams.ts';
 
 export interface IncomingParts {
   readonly host: IncomingHost;

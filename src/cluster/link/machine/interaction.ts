@@ -1,5 +1,5 @@
-import type { Interaction } from '../api.js';
-import * as frame from './frame.js';
+import type { Interaction } from '../api.ts';
+import * as frame from './frame.ts';
 
 /** The frame type that opens a stream, for each of RSocket's four interaction models. */
 export const requestTypes: Readonly<Record<Interaction, number>> = {

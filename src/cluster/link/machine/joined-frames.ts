@@ -1,10 +1,10 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { PayloadView } from '../../../base/payload-view.js';
-import { Assemblies } from './assemblies.js';
-import type { Assembly } from './assembly.js';
-import * as frame from './frame.js';
-import type { EngineOptions } from './rsocket-options.js';
-import type { SlabPool } from './send-buffer.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { PayloadView } from '../../../base/payload-view.ts';
+import { Assemblies } from './assemblies.ts';
+import type { Assembly } from './assembly.ts';
+import * as frame from './frame.ts';
+import type { EngineOptions } from './rsocket-options.ts';
+import type { SlabPool } from './send-buffer.ts';
 
 /** A rejected payload. `type` is the type of its first frame. */
 export interface RefusedPayload {

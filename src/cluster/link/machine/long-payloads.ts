@@ -3,7 +3,7 @@
  * frames. They are held by reference and written in fragments. Streams are served round-robin, and the caller
  * (`Outgoing`) limits the bytes per turn of the event loop, so that a small call never waits for a whole large one.
  */
-import { emptyBytes } from '../../../base/bytes.js';
+import { emptyBytes } from '../../../base/bytes.ts';
 import {
   flagComplete,
   flagFollows,
@@ -15,9 +15,9 @@ import {
   writePrefix,
   writeU24,
   writeU32,
-} from './frame.js';
-import type { FrameWriter } from './frame-writer.js';
-import type { SendBuffer } from './send-buffer.js';
+} from './frame.ts';
+import type { FrameWriter } from './frame-writer.ts';
+import type { SendBuffer } from './send-buffer.ts';
 
 /** A large payload that is being sent, or a small one that is queued behind it on the same stream. */
 export interface LongPayload {

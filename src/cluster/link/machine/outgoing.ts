@@ -1,12 +1,12 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import { flagNext, flagRespond, typePayload, writeU32 } from './frame.js';
-import { FrameWriter } from './frame-writer.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { LongPayloads, longPayload } from './long-payloads.js';
-import type { EngineOptions } from './rsocket-options.js';
-import { FlowWindow } from './flow-window.js';
-import { type ByteTarget, SendBuffer, type SlabPool } from './send-buffer.js';
-import type { RsocketStream } from './stream.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { flagNext, flagRespond, typePayload, writeU32 } from './frame.ts';
+import { FrameWriter } from './frame-writer.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { LongPayloads, longPayload } from './long-payloads.ts';
+import type { EngineOptions } from './rsocket-options.ts';
+import { FlowWindow } from './flow-window.ts';
+import { type ByteTarget, SendBuffer, type SlabPool } from './send-buffer.ts';
+import type { RsocketStream } from './stream.ts';
 
 /**
  * The send path of `RsocketEngine`. Small frames are encoded directly into the `SendBuffer`. Large payloads are queued

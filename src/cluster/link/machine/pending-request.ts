@@ -1,5 +1,5 @@
-import type { Link, Stream, StreamSink } from '../api.js';
-import { RsocketStream, type StreamHost } from './stream.js';
+import type { Link, Stream, StreamSink } from '../api.ts';
+import { RsocketStream, type StreamHost } from './stream.ts';
 
 /**
  * A lightweight stream for a request that waits for its single response. It is a third of the size of an

@@ -1,6 +1,6 @@
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { IncomingStream, StreamSink } from '../api.js';
-import type { Setup, SetupRefusal } from './setup.js';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { IncomingStream, StreamSink } from '../api.ts';
+import type { Setup, SetupRefusal } from './setup.ts';
 
 /**
  * Callbacks from the engine, the RSocket state machine of one connection, to its owner (`RsocketLink`), which does the

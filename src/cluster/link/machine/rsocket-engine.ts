@@ -25,26 +25,26 @@
  * - more items than requested, payload or metadata above the limit, metadata after data: this stream ends, ERROR
  *   INVALID or CANCEL; a request whose first frame has metadata above the limit: ERROR INVALID (Error Codes)
  */
-import { emptyBytes } from '../../../base/bytes.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { PayloadView } from '../../../base/payload-view.js';
-import { textToBytes } from '../../../base/text.js';
-import { finishNow, type Sliced } from '../../../base/time/slices.js';
-import type { Link, LinkEndReason, Stream, StreamRequest, StreamSink } from '../api.js';
-import { ConnectionFrames, type ConnectionHost } from './connection-frames.js';
-import type { EngineEnd, RsocketEffects } from './rsocket-effects.js';
-import * as frame from './frame.js';
-import { FrameReader } from './frame-reader.js';
-import { Incoming, type IncomingHost } from './incoming.js';
-import { requestTypes, toCredit } from './interaction.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { PayloadView } from '../../../base/payload-view.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { finishNow, type Sliced } from '../../../base/time/slices.ts';
+import type { Link, LinkEndReason, Stream, StreamRequest, StreamSink } from '../api.ts';
+import { ConnectionFrames, type ConnectionHost } from './connection-frames.ts';
+import type { EngineEnd, RsocketEffects } from './rsocket-effects.ts';
+import * as frame from './frame.ts';
+import { FrameReader } from './frame-reader.ts';
+import { Incoming, type IncomingHost } from './incoming.ts';
+import { requestTypes, toCredit } from './interaction.ts';
 
-import type { EngineOptions } from './rsocket-options.js';
-import { Outgoing } from './outgoing.js';
-import type { ByteTarget, SlabPool } from './send-buffer.js';
-import { PendingRequest, type PendingRequestHost } from './pending-request.js';
-import { encodeSetup, type Setup, type SetupRefusal } from './setup.js';
-import { newCounters, type RsocketCounters, RsocketStream } from './stream.js';
-import { Streams } from './streams.js';
+import type { EngineOptions } from './rsocket-options.ts';
+import { Outgoing } from './outgoing.ts';
+import type { ByteTarget, SlabPool } from './send-buffer.ts';
+import { PendingRequest, type PendingRequestHost } from './pending-request.ts';
+import { encodeSetup, type Setup, type SetupRefusal } from './setup.ts';
+import { newCounters, type RsocketCounters, RsocketStream } from './stream.ts';
+import { Streams } from './streams.ts';
 
 /**
  * The state machine of one connection, driven by `RsocketLink`. It routes received frames to `ConnectionFrames` (stream

@@ -3,7 +3,7 @@
  * 64 KiB by default, into which the engine encodes its frames. The credit of a stream is the number of items that it
  * may send now.
  */
-import { frameBytesMax, metadataBytesMax, payloadBytesMax } from '../../../base/limits.js';
+import { frameBytesMax, metadataBytesMax, payloadBytesMax } from '../../../base/limits.ts';
 
 /** Limits of one connection. */
 export interface EngineOptions {

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../base/bytes.js';
+import { emptyBytes } from '../../../base/bytes.ts';
 
 /**
  * Collects the outgoing bytes of one RSocket connection, so that many frames share one socket write. Frames are encoded

@@ -2,8 +2,8 @@
  * Encodes and decodes SETUP, the first frame that a client sends on an RSocket connection. "Setup Frame" is its section
  * in the RSocket specification.
  */
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { ByteReader, emptyBytes } from '../../../base/bytes.js';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { ByteReader, emptyBytes } from '../../../base/bytes.ts';
 import {
   connectionErrorCodes,
   flagLease,
@@ -16,7 +16,7 @@ import {
   writePrefix,
   writeU24,
   writeU32,
-} from './frame.js';
+} from './frame.ts';
 
 /** The fields of SETUP (Setup Frame). */
 export interface Setup {

@@ -1,4 +1,4 @@
-import { emptySlots } from '../../../base/collections/empty-slots.js';
+import { emptySlots } from '../../../base/collections/empty-slots.ts';
 
 /**
  * Maps RSocket stream ids to the streams that one side of a connection has opened. The ids of one side grow by two, so

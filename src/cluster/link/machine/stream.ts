@@ -15,12 +15,12 @@
  * Contrary to `Stream.cancel`, when the responder of a channel cancels, its sink still gets the callbacks of the other
  * direction.
  */
-import { ignoringSink } from './ignoring-sink.js';
-import { assert } from '../../../base/assert.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { plainErrorBody } from '../../../base/error-body.js';
-import { textToBytes } from '../../../base/text.js';
+import { ignoringSink } from './ignoring-sink.ts';
+import { assert } from '../../../base/assert.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { plainErrorBody } from '../../../base/error-body.ts';
+import { textToBytes } from '../../../base/text.ts';
 import {
   type IncomingStream,
   type Interaction,
@@ -29,10 +29,10 @@ import {
   type Stream,
   type StreamSink,
   streamErrorCodes,
-} from '../api.js';
-import type { Assembly } from './assembly.js';
-import { flagComplete, flagNext, int31Max } from './frame.js';
-import type { LongPayload } from './long-payloads.js';
+} from '../api.ts';
+import type { Assembly } from './assembly.ts';
+import { flagComplete, flagNext, int31Max } from './frame.ts';
+import type { LongPayload } from './long-payloads.ts';
 
 /**
  * One RSocket stream of a connection. Users see it as `Stream` and `IncomingStream`; the other members are for

@@ -3,10 +3,10 @@
  * otherwise. A stream's tag is the first byte of its request's metadata, and names its module, such as RPC or the bus.
  * A pending request is a lightweight stand-in for a local stream that expects one response.
  */
-import { int31Max } from './frame.js';
-import type { PendingRequest } from './pending-request.js';
-import type { RsocketStream } from './stream.js';
-import { StreamTable } from './stream-table.js';
+import { int31Max } from './frame.ts';
+import type { PendingRequest } from './pending-request.ts';
+import type { RsocketStream } from './stream.ts';
+import { StreamTable } from './stream-table.ts';
 
 /** The open streams of one connection, of both sides, and the next stream id. */
 export class Streams {

@@ -1,14 +1,14 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
-import { RateLimit } from '../../../base/time/rate-limit.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { MemberStates } from './member-states.js';
-import { leafBitsMax } from './member-table.js';
-import type { Digest, RecordMessage, SuspectMessage, SyncEndMessage, SyncMessage } from './messages.js';
-import type { Outbox } from './outbox.js';
-import type { PacketHead } from './packet.js';
-import type { SwimParts } from './swim-parts.js';
-import { pickSlots } from './probe-order.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
+import { RateLimit } from '../../../base/time/rate-limit.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { MemberStates } from './member-states.ts';
+import { leafBitsMax } from './member-table.ts';
+import type { Digest, RecordMessage, SuspectMessage, SyncEndMessage, SyncMessage } from './messages.ts';
+import type { Outbox } from './outbox.ts';
+import type { PacketHead } from './packet.ts';
+import type { SwimParts } from './swim-parts.ts';
+import { pickSlots } from './probe-order.ts';
 
 /** The sender of a sync request or response. */
 export interface SyncPeer {

@@ -1,5 +1,5 @@
-import { hashText } from '../../../base/hash.js';
-import { must } from '../../../base/assert.js';
+import { hashText } from '../../../base/hash.ts';
+import { must } from '../../../base/assert.ts';
 
 /**
  * One generation of a member: its description of itself during one epoch, which is one run of its process. Only the

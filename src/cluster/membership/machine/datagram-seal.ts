@@ -1,12 +1,12 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { hashText } from '../../../base/hash.js';
-import { textToBytes } from '../../../base/text.js';
-import type { Cipher, Secrets } from '../../../base/secrets.js';
-import { RateLimit } from '../../../base/time/rate-limit.js';
-import type { KeyRing } from './gossip-keys.js';
-import { ReplayWindow } from './replay-window.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { hashText } from '../../../base/hash.ts';
+import { textToBytes } from '../../../base/text.ts';
+import type { Cipher, Secrets } from '../../../base/secrets.ts';
+import { RateLimit } from '../../../base/time/rate-limit.ts';
+import type { KeyRing } from './gossip-keys.ts';
+import { ReplayWindow } from './replay-window.ts';
 
 /**
  * Encrypts and authenticates (seals) gossip datagrams under the cluster's shared keys, and rejects replayed ones:

@@ -1,6 +1,6 @@
-import { assert } from '../../../base/assert.js';
-import { sameBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
+import { assert } from '../../../base/assert.ts';
+import { sameBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
 
 /**
  * The keys of a cluster. Datagrams are encrypted with the first and decrypted with any. To change the key without

@@ -1,5 +1,5 @@
-import type { Random } from '../../../base/random.js';
-import { permute } from './probe-order.js';
+import type { Random } from '../../../base/random.ts';
+import { permute } from './probe-order.ts';
 
 /**
  * Chooses the targets of the next gossip round. Each node walks the members in its own fixed order, so that no member

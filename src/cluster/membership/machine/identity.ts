@@ -4,10 +4,10 @@
  * The node raises it to refute a suspicion or to announce new metadata, because an update with a higher incarnation
  * overrides earlier ones.
  */
-import { hashBytes } from '../../../base/hash.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Random } from '../../../base/random.js';
-import type { MemberGeneration } from './catalogue.js';
+import { hashBytes } from '../../../base/hash.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Random } from '../../../base/random.ts';
+import type { MemberGeneration } from './catalogue.ts';
 
 /** The identity and metadata with which a node starts. */
 export interface SwimIdentity {

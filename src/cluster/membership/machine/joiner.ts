@@ -1,13 +1,13 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { MemberGeneration } from './catalogue.js';
-import type { SwimEffects, SwimError, SwimPhase } from './swim-effects.js';
-import type { MemberStates } from './member-states.js';
-import { drawEpoch, hasEpochAbove } from './identity.js';
-import type { JoinMessage, KnownGeneration, WelcomeMessage } from './messages.js';
-import type { AntiEntropy, SyncPeer } from './anti-entropy.js';
-import { NameCheck, type NameVerdict } from './name-check.js';
-import type { Outbox } from './outbox.js';
-import type { SwimParts } from './swim-parts.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { MemberGeneration } from './catalogue.ts';
+import type { SwimEffects, SwimError, SwimPhase } from './swim-effects.ts';
+import type { MemberStates } from './member-states.ts';
+import { drawEpoch, hasEpochAbove } from './identity.ts';
+import type { JoinMessage, KnownGeneration, WelcomeMessage } from './messages.ts';
+import type { AntiEntropy, SyncPeer } from './anti-entropy.ts';
+import { NameCheck, type NameVerdict } from './name-check.ts';
+import type { Outbox } from './outbox.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 export interface JoinerDeps {
   /** The shared state of the gossip state machine. */

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 
 /**
  * Remembers the highest epoch of each node name for longer than the member table does. An epoch is taken from the clock

@@ -1,7 +1,7 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { MemberGeneration } from './catalogue.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { RecordMessage } from './messages.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { MemberGeneration } from './catalogue.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { RecordMessage } from './messages.ts';
 
 /**
  * Callbacks through which `MemberStates`, which applies gossiped updates to the member table, notifies and queries the

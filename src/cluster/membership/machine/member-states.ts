@@ -1,14 +1,14 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { Member, MemberEvent } from '../api.js';
-import { isSameGeneration } from './catalogue.js';
-import type { SwimEffects } from './swim-effects.js';
-import { partToBytes } from './message-codec.js';
-import { incarnationMax } from './message-fields.js';
-import type { MemberStatesOwner } from './member-states-owner.js';
-import type { Accusation, FailedMessage, LeftMessage, RecordMessage, SuspectMessage } from './messages.js';
-import type { Suspicion } from './suspicion.js';
-import type { SwimParts } from './swim-parts.js';
-import { acceptsFailureReport, shouldExtendSuspicion } from './verdict.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { Member, MemberEvent } from '../api.ts';
+import { isSameGeneration } from './catalogue.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import { partToBytes } from './message-codec.ts';
+import { incarnationMax } from './message-fields.ts';
+import type { MemberStatesOwner } from './member-states-owner.ts';
+import type { Accusation, FailedMessage, LeftMessage, RecordMessage, SuspectMessage } from './messages.ts';
+import type { Suspicion } from './suspicion.ts';
+import type { SwimParts } from './swim-parts.ts';
+import { acceptsFailureReport, shouldExtendSuspicion } from './verdict.ts';
 
 /**
  * Applies the SWIM state transitions to the member table. It takes the updates of other nodes, which say that a member

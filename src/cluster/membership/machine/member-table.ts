@@ -1,7 +1,7 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import { addHash } from '../../../base/hash.js';
-import type { MemberStatus } from '../api.js';
-import type { MemberCatalogue, MemberGeneration } from './catalogue.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { addHash } from '../../../base/hash.ts';
+import type { MemberStatus } from '../api.ts';
+import type { MemberCatalogue, MemberGeneration } from './catalogue.ts';
 
 /**
  * Log2 of the number of leaves of the digest. A leaf is a group of members whose hashes are compared as one. With

@@ -1,7 +1,7 @@
-import { unreachable } from '../../../base/assert.js';
-import { type ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { hashText } from '../../../base/hash.js';
-import { memberMetadataBytesMax, spreadBytesMax, spreadTopicBytesMax } from '../../../base/limits.js';
+import { unreachable } from '../../../base/assert.ts';
+import { type ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { hashText } from '../../../base/hash.ts';
+import { memberMetadataBytesMax, spreadBytesMax, spreadTopicBytesMax } from '../../../base/limits.ts';
 import {
   readAddress,
   readAccusation,
@@ -17,8 +17,8 @@ import {
   writeKnown,
   writeRecord,
   writeTables,
-} from './message-fields.js';
-import type { SwimMessage } from './messages.js';
+} from './message-fields.ts';
+import type { SwimMessage } from './messages.ts';
 
 /**
  * Encodes and decodes the messages of the SWIM gossip protocol (`SwimMessage`). A datagram carries several, and each is

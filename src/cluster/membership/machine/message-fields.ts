@@ -1,10 +1,10 @@
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { isNodeName } from '../../../base/ids.js';
-import { memberMetadataBytesMax, nodeNameBytesMax } from '../../../base/limits.js';
-import type { MemberStatus } from '../api.js';
-import type { MemberGeneration } from './catalogue.js';
-import { leafBitsMax } from './member-table.js';
-import type { Accusation, KnownGeneration, NumberedDigest, SyncMessage } from './messages.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { isNodeName } from '../../../base/ids.ts';
+import { memberMetadataBytesMax, nodeNameBytesMax } from '../../../base/limits.ts';
+import type { MemberStatus } from '../api.ts';
+import type { MemberGeneration } from './catalogue.ts';
+import { leafBitsMax } from './member-table.ts';
+import type { Accusation, KnownGeneration, NumberedDigest, SyncMessage } from './messages.ts';
 
 /**
  * Encoding of the fields that several SWIM gossip messages share. A value out of range makes the reader fail, so that

@@ -5,8 +5,8 @@
  * member raises to override reports that it is suspect or has failed. `seq` matches a response to its request. A relay
  * is a member that pings another one on behalf of a node whose own ping got no response.
  */
-import type { MemberStatus, TableDigest } from '../api.js';
-import type { MemberGeneration } from './catalogue.js';
+import type { MemberStatus, TableDigest } from '../api.ts';
+import type { MemberGeneration } from './catalogue.ts';
 
 /** One part of a datagram. A datagram carries several independent parts. */
 export type SwimMessage =

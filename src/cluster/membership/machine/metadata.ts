@@ -1,13 +1,13 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { hashBytes } from '../../../base/hash.js';
-import type { SyncPeer } from './anti-entropy.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { MemberStates } from './member-states.js';
-import type { MetadataMessage, MetadataRequestMessage } from './messages.js';
-import type { Outbox } from './outbox.js';
-import type { SwimParts } from './swim-parts.js';
-import { pickSlots } from './probe-order.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { hashBytes } from '../../../base/hash.ts';
+import type { SyncPeer } from './anti-entropy.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { MemberStates } from './member-states.ts';
+import type { MetadataMessage, MetadataRequestMessage } from './messages.ts';
+import type { Outbox } from './outbox.ts';
+import type { SwimParts } from './swim-parts.ts';
+import { pickSlots } from './probe-order.ts';
 
 /** A fetch in progress of one version of a member's metadata. */
 interface MetadataFetch {

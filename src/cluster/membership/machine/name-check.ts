@@ -1,7 +1,7 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { Outbox } from './outbox.js';
-import type { SwimParts } from './swim-parts.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { Outbox } from './outbox.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 /** Another generation (run of a node, identified by its epoch) with this node's name, which may be alive. */
 export interface OtherGeneration {

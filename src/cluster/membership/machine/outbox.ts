@@ -1,7 +1,7 @@
-import type { SwimEffects } from './swim-effects.js';
-import type { SwimMessage } from './messages.js';
-import { PacketWriter } from './packet.js';
-import type { SwimParts } from './swim-parts.js';
+import type { SwimEffects } from './swim-effects.ts';
+import type { SwimMessage } from './messages.ts';
+import { PacketWriter } from './packet.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 /**
  * Builds and sends all datagrams of SWIM, the gossip protocol of membership, and encrypts them if the cluster has a

@@ -1,9 +1,9 @@
-import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import { hashText } from '../../../base/hash.js';
-import { decodePart, encodePart } from './message-codec.js';
-import { readEpoch, readName, writeEpoch } from './message-fields.js';
-import { sealedMark } from './datagram-seal.js';
-import type { SwimMessage } from './messages.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import { hashText } from '../../../base/hash.ts';
+import { decodePart, encodePart } from './message-codec.ts';
+import { readEpoch, readName, writeEpoch } from './message-fields.ts';
+import { sealedMark } from './datagram-seal.ts';
+import type { SwimMessage } from './messages.ts';
 
 /**
  * Writes and reads the datagrams of the gossip protocol. Layout:

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../base/clock.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
 
 /**
  * Tracks the lag of members, for `Member.lagMs`: the event loop delay that a member reported or, after a failed probe,

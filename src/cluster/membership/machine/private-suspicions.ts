@@ -1,7 +1,7 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { MemberStates } from './member-states.js';
-import { deafMembersMin, type SwimParts } from './swim-parts.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { MemberStates } from './member-states.ts';
+import { deafMembersMin, type SwimParts } from './swim-parts.ts';
 
 /**
  * Suspicions that this node does not gossip. If no datagram from anyone arrived while a probe was waiting, this node's

@@ -1,5 +1,5 @@
-import { mixHash } from '../../../base/hash.js';
-import type { Random } from '../../../base/random.js';
+import { mixHash } from '../../../base/hash.ts';
+import type { Random } from '../../../base/random.ts';
 
 /**
  * Chooses the member that the failure detector probes next. It visits every slot (index in the member table) once per

@@ -1,13 +1,13 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { PrivateSuspicions } from './private-suspicions.js';
-import type { MemberStates } from './member-states.js';
-import type { PingRequestMessage, PingMessage } from './messages.js';
-import type { Outbox } from './outbox.js';
-import type { SwimParts } from './swim-parts.js';
-import { pickSlots, ProbeOrder } from './probe-order.js';
-import { Ring } from './ring.js';
-import { RoundTrips } from './round-trips.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { PrivateSuspicions } from './private-suspicions.ts';
+import type { MemberStates } from './member-states.ts';
+import type { PingRequestMessage, PingMessage } from './messages.ts';
+import type { Outbox } from './outbox.ts';
+import type { SwimParts } from './swim-parts.ts';
+import { pickSlots, ProbeOrder } from './probe-order.ts';
+import { Ring } from './ring.ts';
+import { RoundTrips } from './round-trips.ts';
 
 export interface ProberDeps {
   readonly parts: SwimParts;

@@ -1,8 +1,8 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { Random } from '../../../base/random.js';
-import { jitterMs } from '../../../base/random.js';
-import type { SwimParts } from './swim-parts.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { Random } from '../../../base/random.ts';
+import { jitterMs } from '../../../base/random.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 /**
  * Schedules attempts to contact failed members. A partition heals only if some node keeps trying, however long ago the

@@ -1,8 +1,8 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { PingRequestMessage } from './messages.js';
-import type { Outbox } from './outbox.js';
-import type { SwimParts } from './swim-parts.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { PingRequestMessage } from './messages.ts';
+import type { Outbox } from './outbox.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 /** A ping that this node sent on behalf of another node. */
 interface RelayedPing {

@@ -1,9 +1,9 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { SwimEffects } from './swim-effects.js';
-import type { RecordMessage } from './messages.js';
-import type { Outbox } from './outbox.js';
-import type { PacketHead } from './packet.js';
-import type { SwimParts } from './swim-parts.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import type { RecordMessage } from './messages.ts';
+import type { Outbox } from './outbox.ts';
+import type { PacketHead } from './packet.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 interface PendingCheck {
   /** The report to verify, with the name, epoch and address of the new generation. */

@@ -1,4 +1,4 @@
-import type { MemberTable } from './member-table.js';
+import type { MemberTable } from './member-table.ts';
 
 /**
  * A ring of all live members, ordered by the hash of their names. Each node probes its successor at fixed times, so

@@ -1,5 +1,5 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { SwimParts } from './swim-parts.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 /**
  * Decides when the next gossip round is due, in which this node sends its queued updates to a few members. That is

@@ -1,15 +1,15 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { NodeId } from '../../../base/ids.js';
-import { spreadBytesMax, spreadTopicBytesMax } from '../../../base/limits.js';
-import { textToBytes } from '../../../base/text.js';
-import type { GossipMessage } from '../api.js';
-import type { SwimEffects } from './swim-effects.js';
-import { partToBytes } from './message-codec.js';
-import type { DirectMessage, SpreadMessage } from './messages.js';
-import type { Outbox } from './outbox.js';
-import type { SwimParts } from './swim-parts.js';
-import { ReplayWindow } from './replay-window.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import { spreadBytesMax, spreadTopicBytesMax } from '../../../base/limits.ts';
+import { textToBytes } from '../../../base/text.ts';
+import type { GossipMessage } from '../api.ts';
+import type { SwimEffects } from './swim-effects.ts';
+import { partToBytes } from './message-codec.ts';
+import type { DirectMessage, SpreadMessage } from './messages.ts';
+import type { Outbox } from './outbox.ts';
+import type { SwimParts } from './swim-parts.ts';
+import { ReplayWindow } from './replay-window.ts';
 
 /**
  * Sends and receives the application messages of `node.gossip`. A `direct` message goes to one member. A `spread`

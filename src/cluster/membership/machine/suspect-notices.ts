@@ -1,6 +1,6 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { Suspicion, Suspicions } from './suspicion.js';
-import type { SwimOptions } from './swim-options.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { Suspicion, Suspicions } from './suspicion.ts';
+import type { SwimOptions } from './swim-options.ts';
 
 /** The notices that are still to be sent for one suspicion. */
 interface Schedule {

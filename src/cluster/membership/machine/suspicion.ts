@@ -3,8 +3,8 @@
  * refutes that before a deadline. An accuser is a member that reports the suspicion. Each further one is a
  * confirmation, which brings the deadline forward.
  */
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { SwimOptions } from './swim-options.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { SwimOptions } from './swim-options.ts';
 
 /** Timeout of a suspicion: `maxMs` with a single accuser, down to `minMs` after `confirmations` further accusers. */
 export interface SuspicionTimes {

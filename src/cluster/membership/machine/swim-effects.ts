@@ -1,4 +1,4 @@
-import type { MemberEvent } from '../api.js';
+import type { MemberEvent } from '../api.ts';
 
 /**
  * Phase of the gossip state machine: `idle` → `joining` → `up` → `leaving` → `left`. A join ends in `refused` if the

@@ -4,7 +4,7 @@
  * The member then becomes suspect, and is declared failed (the verdict) unless it refutes the suspicion in time. `n` is
  * the number of members.
  */
-import { ClusterError } from '../../../base/errors.js';
+import { ClusterError } from '../../../base/errors.ts';
 
 /** The cluster label if none is configured. */
 export const defaultLabel = 'scalebus';

@@ -1,17 +1,17 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { Random } from '../../../base/random.js';
-import type { DatagramSeal } from './datagram-seal.js';
-import type { SwimCounts } from './counts.js';
-import type { Dissemination } from './dissemination.js';
-import type { SelfState } from './identity.js';
-import type { WrongVerdicts } from './wrong-verdicts.js';
-import type { PeerLags } from './peer-lags.js';
-import type { LastEpochs } from './last-epochs.js';
-import type { LocalHealth } from './local-health.js';
-import type { MemberTable } from './member-table.js';
-import type { SwimOptions } from './swim-options.js';
-import type { SuspectNotices } from './suspect-notices.js';
-import type { Suspicions } from './suspicion.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { Random } from '../../../base/random.ts';
+import type { DatagramSeal } from './datagram-seal.ts';
+import type { SwimCounts } from './counts.ts';
+import type { Dissemination } from './dissemination.ts';
+import type { SelfState } from './identity.ts';
+import type { WrongVerdicts } from './wrong-verdicts.ts';
+import type { PeerLags } from './peer-lags.ts';
+import type { LastEpochs } from './last-epochs.ts';
+import type { LocalHealth } from './local-health.ts';
+import type { MemberTable } from './member-table.ts';
+import type { SwimOptions } from './swim-options.ts';
+import type { SuspectNotices } from './suspect-notices.ts';
+import type { Suspicions } from './suspicion.ts';
 
 /** State that the components of one SWIM state machine share. */
 export interface SwimParts {

@@ -2,7 +2,7 @@
  * Presets of the gossip protocol's options, behind the node profiles `local()`, `lan()` and `wan()`. A suspicion is the
  * time that an unresponsive member gets before it is declared failed.
  */
-import type { SwimOptions } from './swim-options.js';
+import type { SwimOptions } from './swim-options.ts';
 
 /**
  * Limit for the longer suspicion that a member gets if it was recently removed by mistake. With this value, detecting

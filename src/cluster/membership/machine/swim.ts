@@ -1,16 +1,16 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { memberMetadataBytesMax } from '../../../base/limits.js';
-import type { NodeId } from '../../../base/ids.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { DigestSource, LinkEvidence } from '../api.js';
-import type { SwimCounts } from './counts.js';
-import type { SwimEffects, SwimPhase } from './swim-effects.js';
-import { buildEngine, type SwimEngine, type SwimSetup } from './swim-engine.js';
-import { partToBytes } from './message-codec.js';
-import { GossipRounds } from './rounds.js';
-import { GossipOrder } from './gossip-order.js';
-import type { SwimView } from './view.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { memberMetadataBytesMax } from '../../../base/limits.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { DigestSource, LinkEvidence } from '../api.ts';
+import type { SwimCounts } from './counts.ts';
+import type { SwimEffects, SwimPhase } from './swim-effects.ts';
+import { buildEngine, type SwimEngine, type SwimSetup } from './swim-engine.ts';
+import { partToBytes } from './message-codec.ts';
+import { GossipRounds } from './rounds.ts';
+import { GossipOrder } from './gossip-order.ts';
+import type { SwimView } from './view.ts';
 
 /**
  * Membership of one node, as a pure state machine: SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar, Phillips,

@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { NodeId } from '../../../base/ids.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { DigestSource } from '../api.js';
-import { tableNumber } from './message-codec.js';
-import { attachedTablesMax } from './message-fields.js';
-import type { NumberedDigest } from './messages.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { DigestSource } from '../api.ts';
+import { tableNumber } from './message-codec.ts';
+import { attachedTablesMax } from './message-fields.ts';
+import type { NumberedDigest } from './messages.ts';
 
 /**
  * Lets replicated tables, such as that of services, notice a missed update without traffic of their own. Each attaches

@@ -3,9 +3,9 @@
  * `MemberStates` applies them, so that neither one faulty node nor an outage of this node's own network removes a
  * healthy member.
  */
-import type { MonotonicMs } from '../../../base/clock.js';
-import { deafMembersMin, type SwimParts } from './swim-parts.js';
-import type { Suspicion } from './suspicion.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { deafMembersMin, type SwimParts } from './swim-parts.ts';
+import type { Suspicion } from './suspicion.ts';
 
 /**
  * Decides whether to accept another node's report that a suspect has failed. Two conditions must hold:

@@ -1,6 +1,6 @@
-import type { Member } from '../api.js';
-import type { MemberStates } from './member-states.js';
-import type { SwimParts } from './swim-parts.js';
+import type { Member } from '../api.ts';
+import type { MemberStates } from './member-states.ts';
+import type { SwimParts } from './swim-parts.ts';
 
 /**
  * Read-only view of the SWIM gossip state machine, for its driver. A slot is a member's index in the member table, or

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../base/clock.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
 
 /**
  * Tracks members that were declared failed by mistake, which shows when they return without a restart. For the next ten

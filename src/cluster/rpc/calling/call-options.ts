@@ -3,8 +3,8 @@
  * functions return the error, and the `check…` functions throw it.
  */
 
-import { type ClusterError, readField } from '../../../base/errors.js';
-import { waitMaxMs } from '../../../base/limits.js';
+import { type ClusterError, readField } from '../../../base/errors.ts';
+import { waitMaxMs } from '../../../base/limits.ts';
 import {
   checkInteger,
   checkNumber,
@@ -12,14 +12,14 @@ import {
   findOptionNameError,
   findStringMapError,
   optionError,
-} from '../../../base/option-checks.js';
-import { isSystemService } from '../../access/system-names.js';
-import { idempotencyHeader } from '../idempotency-key.js';
-import { strategies } from '../machine/balance.js';
-import type { InvokeOptions, MethodKind } from '../api.js';
-import type { ServiceContract } from '../contract.js';
-import type { ClientOptions, WaitOptions } from '../rpc-manager.js';
-import type { CallOptions, StreamOptions } from '../service-types.js';
+} from '../../../base/option-checks.ts';
+import { isSystemService } from '../../access/system-names.ts';
+import { idempotencyHeader } from '../idempotency-key.ts';
+import { strategies } from '../machine/balance.ts';
+import type { InvokeOptions, MethodKind } from '../api.ts';
+import type { ServiceContract } from '../contract.ts';
+import type { ClientOptions, WaitOptions } from '../rpc-manager.ts';
+import type { CallOptions, StreamOptions } from '../service-types.ts';
 
 /** Shared default for calls without options. It is compared by identity, to skip validation. */
 export const noCallOptions: StreamOptions = Object.freeze({});

@@ -1,7 +1,7 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { ClusterError } from '../../../base/errors.js';
-import type { TimerWheel, WheelEntry } from '../../../base/time/timer-wheel.js';
-import type { Live, LiveList } from '../../../base/collections/live-list.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { ClusterError } from '../../../base/errors.ts';
+import type { TimerWheel, WheelEntry } from '../../../base/time/timer-wheel.ts';
+import type { Live, LiveList } from '../../../base/collections/live-list.ts';
 
 /**
  * Outgoing work that is abandoned when the node stops: a `CallQueue`, or one streaming call. `Live` adds the pointers

@@ -3,9 +3,9 @@
  * library code. These functions replace its stack with the called method and the program's functions that await the
  * call.
  */
-import type { ClusterError } from '../../../base/errors.js';
-import { toFrames } from '../../../base/handler-bugs.js';
-import type { ClientMethod } from './calling-context.js';
+import type { ClusterError } from '../../../base/errors.ts';
+import { toFrames } from '../../../base/handler-bugs.ts';
+import type { ClientMethod } from './calling-context.ts';
 
 /** Replaces the stack of `error` with one frame that names the called method. */
 export function nameCall(error: ClusterError, method: ClientMethod): void {

@@ -10,33 +10,33 @@
  * A streaming call begins only when its result is read, possibly by other code. It therefore inherits from two places:
  * the code that created it by calling the method, and its reader, the code that iterates the result.
  */
-import { AbortListener } from '../../../base/abort-listener.js';
-import type { Clock } from '../../../base/clock.js';
-import type { ErrorOrigin } from '../../../base/error-body.js';
-import { ClusterError } from '../../../base/errors.js';
-import { headersBytesMax, headersMax } from '../../../base/limits.js';
-import { utf8Length } from '../../../base/text.js';
-import type { TimerWheel } from '../../../base/time/timer-wheel.js';
-import type { RetryPolicy } from '../machine/retry-policy.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { isSystemService } from '../../access/system-names.js';
-import type { Link } from '../../link/api.js';
-import type { MethodKind } from '../api.js';
-import type { CallHead } from '../call-metadata.js';
-import type { CallScope, StreamCaller } from '../call-scope.js';
-import { withoutMeta } from '../context-meta.js';
-import type { LinkCodecs } from '../link-values.js';
-import type { NodeContexts } from '../node-contexts.js';
-import { type ActiveCall, CallQueue } from './call-queue.js';
-import type { LiveList } from '../../../base/collections/live-list.js';
-import type { ServerEnd } from '../remote-error.js';
-import type { CallCounters } from '../rpc-metrics.js';
-import type { RpcServer } from '../serving/rpc-server.js';
-import { type CallOptions, passedOn, type Select } from '../service-types.js';
-import type { LocalCheck } from './local-check.js';
-import type { Target } from './target.js';
-import type { TargetPool } from './target-pool.js';
-import type { TurnClock } from '../../../base/time/turn-clock.js';
+import { AbortListener } from '../../../base/abort-listener.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { ErrorOrigin } from '../../../base/error-body.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { headersBytesMax, headersMax } from '../../../base/limits.ts';
+import { utf8Length } from '../../../base/text.ts';
+import type { TimerWheel } from '../../../base/time/timer-wheel.ts';
+import type { RetryPolicy } from '../machine/retry-policy.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { isSystemService } from '../../access/system-names.ts';
+import type { Link } from '../../link/api.ts';
+import type { MethodKind } from '../api.ts';
+import type { CallHead } from '../call-metadata.ts';
+import type { CallScope, StreamCaller } from '../call-scope.ts';
+import { withoutMeta } from '../context-meta.ts';
+import type { LinkCodecs } from '../link-values.ts';
+import type { NodeContexts } from '../node-contexts.ts';
+import { type ActiveCall, CallQueue } from './call-queue.ts';
+import type { LiveList } from '../../../base/collections/live-list.ts';
+import type { ServerEnd } from '../remote-error.ts';
+import type { CallCounters } from '../rpc-metrics.ts';
+import type { RpcServer } from '../serving/rpc-server.ts';
+import { type CallOptions, passedOn, type Select } from '../service-types.ts';
+import type { LocalCheck } from './local-check.ts';
+import type { Target } from './target.ts';
+import type { TargetPool } from './target-pool.ts';
+import type { TurnClock } from '../../../base/time/turn-clock.ts';
 
 /** State shared by all outgoing calls of this node. */
 export interface CallingContext {

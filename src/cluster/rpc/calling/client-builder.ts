@@ -1,19 +1,19 @@
-import { assert } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import { listenForErrors, releaseSource } from '../../../base/release-source.js';
+import { assert } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { listenForErrors, releaseSource } from '../../../base/release-source.ts';
 import {
   findCallOptionsError,
   findIdempotencyKeyError,
   findStreamOptionsError,
   noCallOptions,
   withKeyHeader,
-} from './call-options.js';
-import type { StreamCaller } from '../call-scope.js';
-import { captureCaller, type ClientMethod, planCall, planRead } from './calling-context.js';
-import type { ContractMethods } from '../contract.js';
-import { ItemStream } from './item-stream.js';
-import { findSourceError } from '../pump.js';
-import { noteFailedCall } from '../server-errors.js';
+} from './call-options.ts';
+import type { StreamCaller } from '../call-scope.ts';
+import { captureCaller, type ClientMethod, planCall, planRead } from './calling-context.ts';
+import type { ContractMethods } from '../contract.ts';
+import { ItemStream } from './item-stream.ts';
+import { findSourceError } from '../pump.ts';
+import { noteFailedCall } from '../server-errors.ts';
 import type {
   CallOptions,
   ClientInterceptor,
@@ -21,9 +21,9 @@ import type {
   RpcStream,
   ServiceClient,
   StreamOptions,
-} from '../service-types.js';
-import { StreamCall } from './stream-call.js';
-import { UnaryCall } from './unary-call.js';
+} from '../service-types.ts';
+import { StreamCall } from './stream-call.ts';
+import { UnaryCall } from './unary-call.ts';
 
 /**
  * The default of `credit`, the number of items that a handler may send ahead of the reader. It amounts to some

@@ -1,8 +1,8 @@
-import type { Link } from '../../link/api.js';
-import type { CallHead } from '../call-metadata.js';
-import type { CallRoutes, ClientMethod } from './calling-context.js';
-import { writeCompositeMetadata } from '../composite-metadata.js';
-import type { Target } from './target.js';
+import type { Link } from '../../link/api.ts';
+import type { CallHead } from '../call-metadata.ts';
+import type { CallRoutes, ClientMethod } from './calling-context.ts';
+import { writeCompositeMetadata } from '../composite-metadata.ts';
+import type { Target } from './target.ts';
 
 /** Returns the routing tag that another RSocket server has for a method. */
 export type ForeignRoute = (service: string, method: string) => string;

@@ -1,15 +1,15 @@
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { HeldItems } from '../../access/held-items.js';
-import { noQuotas } from '../../access/machine/quotas.js';
-import { callerHeader, isSystemService, userHeader } from '../../access/system-names.js';
-import type { Route } from '../call-metadata.js';
-import type { ServedMethod } from '../serving/registration.js';
-import type { ServingContext } from '../serving/served-call.js';
-import { idempotencyHeader } from '../idempotency-key.js';
-import { captureCaller } from './calling-context.js';
-import { callOnce, createStream } from './client-builder.js';
-import type { ItemStream } from './item-stream.js';
-import type { RpcClients } from './rpc-clients.js';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { HeldItems } from '../../access/held-items.ts';
+import { noQuotas } from '../../access/machine/quotas.ts';
+import { callerHeader, isSystemService, userHeader } from '../../access/system-names.ts';
+import type { Route } from '../call-metadata.ts';
+import type { ServedMethod } from '../serving/registration.ts';
+import type { ServingContext } from '../serving/served-call.ts';
+import { idempotencyHeader } from '../idempotency-key.ts';
+import { captureCaller } from './calling-context.ts';
+import { callOnce, createStream } from './client-builder.ts';
+import type { ItemStream } from './item-stream.ts';
+import type { RpcClients } from './rpc-clients.ts';
 
 /** No-op counter, because the node with the real handler counts the call as served. */
 const uncounted = { add: () => undefined };

@@ -1,12 +1,12 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { ClusterError } from '../../../base/errors.js';
-import { checkFunction } from '../../../base/option-checks.js';
-import type { HeldItems } from '../../access/held-items.js';
-import { checkConcurrency } from './call-options.js';
-import { CreditedQueue } from '../credited-queue.js';
-import { observableKey } from '../observable-key.js';
-import type { RpcStream } from '../service-types.js';
-import type { ItemReceiver } from './stream-call.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkFunction } from '../../../base/option-checks.ts';
+import type { HeldItems } from '../../access/held-items.ts';
+import { checkConcurrency } from './call-options.ts';
+import { CreditedQueue } from '../credited-queue.ts';
+import { observableKey } from '../observable-key.ts';
+import type { RpcStream } from '../service-types.ts';
+import type { ItemReceiver } from './stream-call.ts';
 
 /** The reader's handle on a running stream or channel call. */
 export interface RunningCall {

@@ -1,10 +1,10 @@
-import { ByteWriter } from '../../../base/bytes.js';
-import { headersBytesMax } from '../../../base/limits.js';
-import { utf8Length } from '../../../base/text.js';
-import type { Link } from '../../link/api.js';
-import { type CallHead, routesMax, traceCapability, writeCallMetadata } from '../call-metadata.js';
-import type { CallRoutes, ClientMethod } from './calling-context.js';
-import type { Target, TargetRoute } from './target.js';
+import { ByteWriter } from '../../../base/bytes.ts';
+import { headersBytesMax } from '../../../base/limits.ts';
+import { utf8Length } from '../../../base/text.ts';
+import type { Link } from '../../link/api.ts';
+import { type CallHead, routesMax, traceCapability, writeCallMetadata } from '../call-metadata.ts';
+import type { CallRoutes, ClientMethod } from './calling-context.ts';
+import type { Target, TargetRoute } from './target.ts';
 
 /**
  * Writes the metadata of calls between nodes. A route is the service, instance and method of a call. Each link (the

@@ -1,10 +1,10 @@
-import type { ClusterError } from '../../../base/errors.js';
-import type { LocalCheck } from './local-check.js';
-import type { AttemptListener, StreamAttempt } from './stream-attempt.js';
-import type { ErrorOrigin } from '../../../base/error-body.js';
-import { readError, writeError } from '../remote-error.js';
-import type { ResponsePort } from '../serving/response-port.js';
-import type { ServedCall } from '../serving/served-call.js';
+import type { ClusterError } from '../../../base/errors.ts';
+import type { LocalCheck } from './local-check.ts';
+import type { AttemptListener, StreamAttempt } from './stream-attempt.ts';
+import type { ErrorOrigin } from '../../../base/error-body.ts';
+import { readError, writeError } from '../remote-error.ts';
+import type { ResponsePort } from '../serving/response-port.ts';
+import type { ServedCall } from '../serving/served-call.ts';
 
 /**
  * An attempt of a stream or channel call whose handler is on this node, as the caller sees it. Values are passed by

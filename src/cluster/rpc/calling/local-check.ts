@@ -1,10 +1,10 @@
-import { findDataError } from '../../../base/data.js';
-import { errorText, withoutCode } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { toReceived } from '../../../io/codec/data-codec.js';
-import { isHeavy } from '../../../io/codec/known-bytes.js';
-import { findClassOf } from '../../../io/codec/register-class.js';
+import { findDataError } from '../../../base/data.ts';
+import { errorText, withoutCode } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { toReceived } from '../../../io/codec/data-codec.ts';
+import { isHeavy } from '../../../io/codec/known-bytes.ts';
+import { findClassOf } from '../../../io/codec/register-class.ts';
 
 /**
  * Warns about values that work only in local calls. These pass values by reference, class instances included, so a

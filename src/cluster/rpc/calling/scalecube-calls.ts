@@ -2,13 +2,13 @@
  * Adapts outgoing calls to servers of ScaleCube Services, a Java microservice library on RSocket that has its own
  * conventions for routing and errors.
  */
-import { errorText, readField } from '../../../base/errors.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { type Link, type Links, streamErrorCodes, type StreamRequest, type StreamSink } from '../../link/api.js';
-import type { CallRoutes } from './calling-context.js';
-import type { ForeignRoute } from './foreign-routes.js';
-import type { ScalecubeHeaders } from './scalecube-headers.js';
+import { errorText, readField } from '../../../base/errors.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { type Link, type Links, streamErrorCodes, type StreamRequest, type StreamSink } from '../../link/api.ts';
+import type { CallRoutes } from './calling-context.ts';
+import type { ForeignRoute } from './foreign-routes.ts';
+import type { ScalecubeHeaders } from './scalecube-headers.ts';
 
 /** Writes the metadata of calls to ScaleCube services. The header `q` names the method. */
 export function createScalecubeRoutes(route: ForeignRoute, format: ScalecubeHeaders): CallRoutes {

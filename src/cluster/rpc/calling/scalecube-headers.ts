@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
 
 /**
  * The RSocket metadata of ScaleCube Services, a Java microservice library, is a map of headers. The Java side's

@@ -1,15 +1,15 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import type { ErrorOrigin } from '../../../base/error-body.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { isLongValue, LongValueQueue } from '../../../io/codec/long-value-queue.js';
-import type { Stream, StreamFault, StreamSink } from '../../link/api.js';
-import { LinkCodec } from '../link-values.js';
-import { checkItemSize } from '../payload-size.js';
-import { decodeData } from '../raw-codec.js';
-import { type FailedAttempt, toFailedAttempt, type ServerEnd, writeError } from '../remote-error.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { ErrorOrigin } from '../../../base/error-body.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { isLongValue, LongValueQueue } from '../../../io/codec/long-value-queue.ts';
+import type { Stream, StreamFault, StreamSink } from '../../link/api.ts';
+import { LinkCodec } from '../link-values.ts';
+import { checkItemSize } from '../payload-size.ts';
+import { decodeData } from '../raw-codec.ts';
+import { type FailedAttempt, toFailedAttempt, type ServerEnd, writeError } from '../remote-error.ts';
 
 /**
  * One attempt of a stream or channel call: one try on one instance, over a link to another node or inside this node.

@@ -1,24 +1,24 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { marksOf } from '../../../base/error-marks.js';
-import { ClusterError, markAsNotRun } from '../../../base/errors.js';
-import { releaseSource } from '../../../base/release-source.js';
-import type { WheelEntry } from '../../../base/time/timer-wheel.js';
-import { isSystemService } from '../../access/system-names.js';
-import type { StreamCaller } from '../call-scope.js';
-import { retriedByCaller } from '../machine/retry-policy.js';
-import type { ActiveCall } from './call-queue.js';
-import { nameCall, rejectAtCaller } from './caller-stack.js';
-import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
-import { LocalAttempt } from './local-attempt.js';
-import { findSizeError } from '../payload-size.js';
-import { captureContextRunner, type EnterContext } from '../emit-in.js';
-import { ignoresCredit, type Pump, type PumpTarget, startPump } from '../pump.js';
-import type { FailedAttempt } from '../remote-error.js';
-import { noteFailedCall } from '../server-errors.js';
-import type { CallOptions } from '../service-types.js';
-import { type AttemptListener, LinkAttempt, type StreamAttempt } from './stream-attempt.js';
-import type { Target } from './target.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { marksOf } from '../../../base/error-marks.ts';
+import { ClusterError, markAsNotRun } from '../../../base/errors.ts';
+import { releaseSource } from '../../../base/release-source.ts';
+import type { WheelEntry } from '../../../base/time/timer-wheel.ts';
+import { isSystemService } from '../../access/system-names.ts';
+import type { StreamCaller } from '../call-scope.ts';
+import { retriedByCaller } from '../machine/retry-policy.ts';
+import type { ActiveCall } from './call-queue.ts';
+import { nameCall, rejectAtCaller } from './caller-stack.ts';
+import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.ts';
+import { LocalAttempt } from './local-attempt.ts';
+import { findSizeError } from '../payload-size.ts';
+import { captureContextRunner, type EnterContext } from '../emit-in.ts';
+import { ignoresCredit, type Pump, type PumpTarget, startPump } from '../pump.ts';
+import type { FailedAttempt } from '../remote-error.ts';
+import { noteFailedCall } from '../server-errors.ts';
+import type { CallOptions } from '../service-types.ts';
+import { type AttemptListener, LinkAttempt, type StreamAttempt } from './stream-attempt.ts';
+import type { Target } from './target.ts';
 
 /** Gets the items of one call. `ended` or `failed` comes once, and nothing after it. */
 export interface ItemReceiver<T> {

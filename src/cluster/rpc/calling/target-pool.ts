@@ -1,16 +1,16 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { isSystemService } from '../../access/system-names.js';
-import { isEdgeInstance } from '../edge-instance.js';
-import { idempotencyCapability } from '../idempotency-key.js';
-import type { Balancer } from '../machine/balance.js';
-import { satisfiesVersion } from '../machine/versions.js';
-import type { ServiceDescription, ServiceInstance } from '../api.js';
-import { findIncompatibility, findMismatch } from '../contract.js';
-import type { ServerEnd } from '../remote-error.js';
-import type { CallOptions, Select } from '../service-types.js';
-import { Target, type TargetLimits } from './target.js';
-import type { VersionFallbacks } from './version-fallbacks.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { isSystemService } from '../../access/system-names.ts';
+import { isEdgeInstance } from '../edge-instance.ts';
+import { idempotencyCapability } from '../idempotency-key.ts';
+import type { Balancer } from '../machine/balance.ts';
+import { satisfiesVersion } from '../machine/versions.ts';
+import type { ServiceDescription, ServiceInstance } from '../api.ts';
+import { findIncompatibility, findMismatch } from '../contract.ts';
+import type { ServerEnd } from '../remote-error.ts';
+import type { CallOptions, Select } from '../service-types.ts';
+import { Target, type TargetLimits } from './target.ts';
+import type { VersionFallbacks } from './version-fallbacks.ts';
 
 /** A pool's view of the cluster. */
 export interface PoolContext {

@@ -1,10 +1,10 @@
-import { Breaker, type BreakerOptions } from '../machine/breaker.js';
-import { updateLatency } from '../machine/balance.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { Link } from '../../link/api.js';
-import type { ServiceInstance } from '../api.js';
-import type { SelectCandidate } from '../service-types.js';
-import type { FoundRoute } from '../serving/route-cache.js';
+import { Breaker, type BreakerOptions } from '../machine/breaker.ts';
+import { updateLatency } from '../machine/balance.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { Link } from '../../link/api.ts';
+import type { ServiceInstance } from '../api.ts';
+import type { SelectCandidate } from '../service-types.ts';
+import type { FoundRoute } from '../serving/route-cache.ts';
 
 /** The limits at which this node stops calling a method of an instance. */
 export interface TargetLimits {

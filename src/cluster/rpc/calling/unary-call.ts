@@ -1,11 +1,11 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import { marksOf } from '../../../base/error-marks.js';
-import { ClusterError, markAsNotRun } from '../../../base/errors.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { isLongValue, LongValueQueue, type ValueReceiver } from '../../../io/codec/long-value-queue.js';
-import type { Timing } from '../../../io/metrics/latency.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import { marksOf } from '../../../base/error-marks.ts';
+import { ClusterError, markAsNotRun } from '../../../base/errors.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { isLongValue, LongValueQueue, type ValueReceiver } from '../../../io/codec/long-value-queue.ts';
+import type { Timing } from '../../../io/metrics/latency.ts';
 import {
   type Link,
   type Stream,
@@ -13,20 +13,20 @@ import {
   type StreamKind,
   type StreamRequest,
   type StreamSink,
-} from '../../link/api.js';
-import { type AttemptFailure, retriedByCaller } from '../machine/retry-policy.js';
-import { rejectAtCaller } from './caller-stack.js';
-import { CallQueue, type QueuedCall } from './call-queue.js';
-import type { CallPlan, ClientMethod } from './calling-context.js';
-import { cancelledError } from './calling-context.js';
-import { LinkCodec } from '../link-values.js';
-import { findSizeError } from '../payload-size.js';
-import { decodeData, releaseData } from '../raw-codec.js';
-import { readError, toFailedAttempt, writeError } from '../remote-error.js';
-import { noteFailedCall } from '../server-errors.js';
-import type { ResponsePort } from '../serving/response-port.js';
-import type { ServedCall } from '../serving/served-call.js';
-import type { Target } from './target.js';
+} from '../../link/api.ts';
+import { type AttemptFailure, retriedByCaller } from '../machine/retry-policy.ts';
+import { rejectAtCaller } from './caller-stack.ts';
+import { CallQueue, type QueuedCall } from './call-queue.ts';
+import type { CallPlan, ClientMethod } from './calling-context.ts';
+import { cancelledError } from './calling-context.ts';
+import { LinkCodec } from '../link-values.ts';
+import { findSizeError } from '../payload-size.ts';
+import { decodeData, releaseData } from '../raw-codec.ts';
+import { readError, toFailedAttempt, writeError } from '../remote-error.ts';
+import { noteFailedCall } from '../server-errors.ts';
+import type { ResponsePort } from '../serving/response-port.ts';
+import type { ServedCall } from '../serving/served-call.ts';
+import type { Target } from './target.ts';
 
 /**
  * The calling side of one request-response or one-way call. `callOnce` creates it and calls `begin`.

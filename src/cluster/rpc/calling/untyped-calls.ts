@@ -3,20 +3,20 @@
  * service and a method and have no contract, such as the console and the command line. `callAll` sends one call to
  * every instance of a service.
  */
-import type { CancelToken } from '../../../base/cancel.js';
-import { closableGenerator, readUntil } from '../../../base/closable-items.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { MethodKind } from '../api.js';
-import type { StreamCaller } from '../call-scope.js';
-import { findIncompatibility, type ServiceContract } from '../contract.js';
-import type { RpcInvokeOptions } from '../rpc-manager.js';
-import type { CallAllResult, CallOptions } from '../service-types.js';
-import { checkInvocation, findCallOptionsError } from './call-options.js';
-import { captureCaller } from './calling-context.js';
-import { callOnce, createStream } from './client-builder.js';
-import type { RpcClients } from './rpc-clients.js';
-import { matches } from './target-pool.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { closableGenerator, readUntil } from '../../../base/closable-items.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { MethodKind } from '../api.ts';
+import type { StreamCaller } from '../call-scope.ts';
+import { findIncompatibility, type ServiceContract } from '../contract.ts';
+import type { RpcInvokeOptions } from '../rpc-manager.ts';
+import type { CallAllResult, CallOptions } from '../service-types.ts';
+import { checkInvocation, findCallOptionsError } from './call-options.ts';
+import { captureCaller } from './calling-context.ts';
+import { callOnce, createStream } from './client-builder.ts';
+import type { RpcClients } from './rpc-clients.ts';
+import { matches } from './target-pool.ts';
 
 /** A call by name. */
 export interface Invocation {

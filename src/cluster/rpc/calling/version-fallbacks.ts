@@ -1,6 +1,6 @@
-import type { Logger } from '../../../base/logger.js';
-import type { ServiceDescription, ServiceInstance } from '../api.js';
-import { satisfiesVersion } from '../machine/versions.js';
+import type { Logger } from '../../../base/logger.ts';
+import type { ServiceDescription, ServiceInstance } from '../api.ts';
+import { satisfiesVersion } from '../machine/versions.ts';
 
 /** Calls of this node have gone to a version of a service that may lack some of their fields. */
 export interface VersionFallback {

@@ -1,7 +1,7 @@
-import { after } from '../../../base/clock.js';
-import { ClusterError, markAsNotRun } from '../../../base/errors.js';
-import type { ServiceDescription } from '../api.js';
-import type { RpcClients } from './rpc-clients.js';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, markAsNotRun } from '../../../base/errors.ts';
+import type { ServiceDescription } from '../api.ts';
+import type { RpcClients } from './rpc-clients.ts';
 
 export interface InstanceRequirement {
   readonly service: ServiceDescription;

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import type { ClientInterceptor, OutgoingCall, RegisterOptions } from '../service-types.js';
-import { toReceived } from '../../../io/codec/data-codec.js';
-import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
-import { readField } from '../../../base/errors.js';
-import { checkFunction, checkNumber, checkOptionNames } from '../../../base/option-checks.js';
-import { userHeader, viaHeader } from '../../access/system-names.js';
-import { emptyStringMap, readMeta, type StringMap } from '../context-meta.js';
-import { createMethodFilter, type MethodSelection } from './method-filter.js';
+import type { ClientInterceptor, OutgoingCall, RegisterOptions } from '../service-types.ts';
+import { toReceived } from '../../../io/codec/data-codec.ts';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
+import { readField } from '../../../base/errors.ts';
+import { checkFunction, checkNumber, checkOptionNames } from '../../../base/option-checks.ts';
+import { userHeader, viaHeader } from '../../access/system-names.ts';
+import { emptyStringMap, readMeta, type StringMap } from '../context-meta.ts';
+import { createMethodFilter, type MethodSelection } from './method-filter.ts';
 
 /** Options of `cacheCalls`. */
 export interface CacheCallsOptions extends MethodSelection {

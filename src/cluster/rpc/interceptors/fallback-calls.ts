@@ -1,7 +1,7 @@
-import type { ClientInterceptor, OutgoingCall } from '../service-types.js';
-import { ClusterError, type ErrorCode, isErrorCode } from '../../../base/errors.js';
-import { checkFunction, checkOptionNames, optionError } from '../../../base/option-checks.js';
-import { createMethodFilter, type MethodSelection } from './method-filter.js';
+import type { ClientInterceptor, OutgoingCall } from '../service-types.ts';
+import { ClusterError, type ErrorCode, isErrorCode } from '../../../base/errors.ts';
+import { checkFunction, checkOptionNames, optionError } from '../../../base/option-checks.ts';
+import { createMethodFilter, type MethodSelection } from './method-filter.ts';
 
 /** Options of `fallbackCalls`. */
 export interface FallbackCallsOptions extends MethodSelection {

@@ -1,8 +1,8 @@
-import type { CallContext, ServerInterceptor } from '../service-types.js';
-import { ClusterError } from '../../../base/errors.js';
-import { checkFunction, checkInteger, checkNumber, checkOptionNames } from '../../../base/option-checks.js';
-import { RateLimit } from '../../../base/time/rate-limit.js';
-import { createMethodFilter, type MethodSelection } from './method-filter.js';
+import type { CallContext, ServerInterceptor } from '../service-types.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkFunction, checkInteger, checkNumber, checkOptionNames } from '../../../base/option-checks.ts';
+import { RateLimit } from '../../../base/time/rate-limit.ts';
+import { createMethodFilter, type MethodSelection } from './method-filter.ts';
 
 /** Options of `limitCalls`. */
 export interface LimitCallsOptions extends MethodSelection {

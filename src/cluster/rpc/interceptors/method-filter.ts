@@ -1,4 +1,4 @@
-import { optionError } from '../../../base/option-checks.js';
+import { optionError } from '../../../base/option-checks.ts';
 
 /** The option that all built-in interceptors have. */
 export interface MethodSelection {

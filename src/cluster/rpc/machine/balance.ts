@@ -1,6 +1,6 @@
-import { unreachable } from '../../../base/assert.js';
-import type { Random } from '../../../base/random.js';
-import { findRendezvous } from '../../../base/rendezvous.js';
+import { unreachable } from '../../../base/assert.ts';
+import type { Random } from '../../../base/random.ts';
+import { findRendezvous } from '../../../base/rendezvous.ts';
 
 /** An instance that can be called, as a balancer sees it. */
 export interface Candidate {

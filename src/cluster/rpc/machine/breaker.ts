@@ -1,4 +1,4 @@
-import { after, type MonotonicMs } from '../../../base/clock.js';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
 
 /** When a circuit breaker stops calls to an instance, and for how long. */
 export interface BreakerOptions {

@@ -1,7 +1,7 @@
-import { type ErrorCode, mayHaveRun } from '../../../base/errors.js';
-import { isTransient } from '../../../base/failures.js';
-import type { Random } from '../../../base/random.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
+import { type ErrorCode, mayHaveRun } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
+import type { Random } from '../../../base/random.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
 
 /** How failed calls are repeated. */
 export interface RetryOptions {

@@ -1,9 +1,9 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.js';
-import type { StreamFault, StreamSink } from '../../link/api.js';
-import type { AccountCall } from './link-accounts.js';
-import type { ServedCall } from './served-call.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.ts';
+import type { StreamFault, StreamSink } from '../../link/api.ts';
+import type { AccountCall } from './link-accounts.ts';
+import type { ServedCall } from './served-call.ts';
 
 /** The error of a channel whose caller sends more items than the handler has requested (its credit). */
 export function creditExceededError(): ClusterError {

@@ -2,8 +2,8 @@
  * The view of RPC that `node/handler-drain.ts` needs for a graceful shutdown: it stops new calls from arriving, waits
  * for the running ones, and ends streams that would never finish.
  */
-import type { ClusterError } from '../../../base/errors.js';
-import type { ServedCall } from './served-call.js';
+import type { ClusterError } from '../../../base/errors.ts';
+import type { ServedCall } from './served-call.ts';
 
 /** A streaming call, or a request whose reply is an iterator, as a stopping node sees it. It may never end. */
 export interface OpenStream {

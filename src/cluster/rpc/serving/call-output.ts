@@ -2,12 +2,12 @@
  * Prepares what a handler has returned for sending: the response of a call, or an item of a stream. An error here is
  * the server's.
  */
-import type { Clock } from '../../../base/clock.js';
-import { isThenable } from '../../../base/thenable.js';
-import { noteWrongOutput } from '../server-errors.js';
-import type { ServedMethod } from './registration.js';
-import type { ResponsePort } from './response-port.js';
-import { checkValue, checkValueSync } from './schema-check.js';
+import type { Clock } from '../../../base/clock.ts';
+import { isThenable } from '../../../base/thenable.ts';
+import { noteWrongOutput } from '../server-errors.ts';
+import type { ServedMethod } from './registration.ts';
+import type { ResponsePort } from './response-port.ts';
+import { checkValue, checkValueSync } from './schema-check.ts';
 
 /**
  * Validates an output, and returns what to send in its place. The result is a promise if the schema is asynchronous, or

@@ -1,10 +1,10 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { endTurnWith } from '../../../base/time/slices.js';
-import { isSystemService } from '../../access/system-names.js';
-import { ClientScheduler } from '../../link/client-scheduler.js';
-import type { SocketReads } from '../../link/socket-reads.js';
-import type { TurnClock } from '../../../base/time/turn-clock.js';
-import type { ServedCall, ServingContext } from './served-call.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { endTurnWith } from '../../../base/time/slices.ts';
+import { isSystemService } from '../../access/system-names.ts';
+import { ClientScheduler } from '../../link/client-scheduler.ts';
+import type { SocketReads } from '../../link/socket-reads.ts';
+import type { TurnClock } from '../../../base/time/turn-clock.ts';
+import type { ServedCall, ServingContext } from './served-call.ts';
 
 /**
  * Calls are queued once the node has handled calls for this long without a break. Thousands of cheap calls stay below

@@ -1,5 +1,5 @@
 import type { Observable, Subscription } from 'rxjs';
-import { ClusterError } from '../../../base/errors.js';
+import { ClusterError } from '../../../base/errors.ts';
 
 /**
  * Reads the response of a handler that has returned an Observable, which is its last item. After `stop`, the promise

@@ -1,5 +1,5 @@
-import type { LateWork } from '../../access/late-handlers.js';
-import type { Usage } from '../../access/usage.js';
+import type { LateWork } from '../../access/late-handlers.ts';
+import type { Usage } from '../../access/usage.ts';
 
 /** The parts of a node's `ServingContext` that account late handlers. */
 interface LateContext {

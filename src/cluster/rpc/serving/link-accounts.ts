@@ -1,20 +1,20 @@
-import { ClusterError } from '../../../base/errors.js';
-import { toObjectBytes } from '../../../base/heap-bytes.js';
-import { findJsonHeapBytes } from '../../../base/json-size.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { jsonCodec } from '../../../io/codec/json-codec.js';
-import { MsgpackScanner, plainMode } from '../../../io/codec/msgpack-scan.js';
-import type { Access } from '../../access/api.js';
-import { heapCosts } from '../../access/machine/quotas.js';
-import type { Principal } from '../../access/principal.js';
-import { withoutSystemHeaders } from '../../access/system-names.js';
-import { throwRefusal, type Usage } from '../../access/usage.js';
-import type { CallHead } from '../call-metadata.js';
-import { CreditedQueue } from '../credited-queue.js';
-import type { ServerInterceptor } from '../service-types.js';
-import type { ServingContext } from './served-call.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { toObjectBytes } from '../../../base/heap-bytes.ts';
+import { findJsonHeapBytes } from '../../../base/json-size.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { jsonCodec } from '../../../io/codec/json-codec.ts';
+import { MsgpackScanner, plainMode } from '../../../io/codec/msgpack-scan.ts';
+import type { Access } from '../../access/api.ts';
+import { heapCosts } from '../../access/machine/quotas.ts';
+import type { Principal } from '../../access/principal.ts';
+import { withoutSystemHeaders } from '../../access/system-names.ts';
+import { throwRefusal, type Usage } from '../../access/usage.ts';
+import type { CallHead } from '../call-metadata.ts';
+import { CreditedQueue } from '../credited-queue.ts';
+import type { ServerInterceptor } from '../service-types.ts';
+import type { ServingContext } from './served-call.ts';
 
 /**
  * Maximum encoded size of a value from an RSocket client. It is decoded in one step, so it has the same limit as a body

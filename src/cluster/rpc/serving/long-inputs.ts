@@ -1,10 +1,10 @@
-import { Backlog } from '../../../base/backlog.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
-import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.js';
-import type { LinkCodec } from '../link-values.js';
+import { Backlog } from '../../../base/backlog.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { type Sliced, SliceQueue } from '../../../base/time/slices.ts';
+import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.ts';
+import type { LinkCodec } from '../link-values.ts';
 
 /** Size from which a value is decoded in slices. A shorter one is decoded in one step, which is faster. */
 const longInputBytes = 65_536;

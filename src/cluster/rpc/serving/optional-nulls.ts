@@ -1,7 +1,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { readField } from '../../../base/errors.js';
-import { isThenable } from '../../../base/thenable.js';
-import type { ServedMethod } from './registration.js';
+import { readField } from '../../../base/errors.ts';
+import { isThenable } from '../../../base/thenable.ts';
+import type { ServedMethod } from './registration.ts';
 
 type Result = StandardSchemaV1.Result<unknown>;
 

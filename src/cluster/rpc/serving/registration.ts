@@ -2,8 +2,8 @@
  * Turns the arguments of `register`, a contract and its handlers, into the validated form in which `RpcServer` looks up
  * and runs methods. Each registration is one *instance* of a service on this node.
  */
-import { isPlainObject } from '../../../base/data.js';
-import { ClusterError } from '../../../base/errors.js';
+import { isPlainObject } from '../../../base/data.ts';
+import { ClusterError } from '../../../base/errors.ts';
 import {
   checkFunction,
   checkInteger,
@@ -11,15 +11,15 @@ import {
   checkOptionNames,
   findStringMapError,
   optionError,
-} from '../../../base/option-checks.js';
-import type { Counter } from '../../../io/metrics/api.js';
-import type { Latency } from '../../../io/metrics/latency.js';
-import type { MethodKind } from '../api.js';
+} from '../../../base/option-checks.ts';
+import type { Counter } from '../../../io/metrics/api.ts';
+import type { Latency } from '../../../io/metrics/latency.ts';
+import type { MethodKind } from '../api.ts';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { type AnyMethod, checkRpcName, isSchema, type ServiceContract } from '../contract.js';
-import type { RpcMetrics } from '../rpc-metrics.js';
-import type { CallContext, RegisterOptions } from '../service-types.js';
-import { findPreparation, type Preparation } from './long-inputs.js';
+import { type AnyMethod, checkRpcName, isSchema, type ServiceContract } from '../contract.ts';
+import type { RpcMetrics } from '../rpc-metrics.ts';
+import type { CallContext, RegisterOptions } from '../service-types.ts';
+import { findPreparation, type Preparation } from './long-inputs.ts';
 
 /** One method that this node serves. */
 export interface ServedMethod {

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import type { ClusterError } from '../../../base/errors.js';
-import type { Link } from '../../link/api.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { ClusterError } from '../../../base/errors.ts';
+import type { Link } from '../../link/api.ts';
 
 /** The way back to the caller of a served call: an RSocket stream, or a local call. */
 export interface ResponsePort {

@@ -1,7 +1,7 @@
-import { ByteReader } from '../../../base/bytes.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { flagDefine, readCallMetadata, type Route, type RoutedHead } from '../call-metadata.js';
-import type { ServedMethod } from './registration.js';
+import { ByteReader } from '../../../base/bytes.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { flagDefine, readCallMetadata, type Route, type RoutedHead } from '../call-metadata.ts';
+import type { ServedMethod } from './registration.ts';
 
 /**
  * Reads the metadata of the calls that arrive on one link, for `RpcServer`. A *route* is the names of a service, an

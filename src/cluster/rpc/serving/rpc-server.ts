@@ -1,10 +1,10 @@
-import { ignoringSink } from '../../link/machine/ignoring-sink.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { isLongInput, LongValueQueue } from '../../../io/codec/long-value-queue.js';
+import { ignoringSink } from '../../link/machine/ignoring-sink.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { isLongInput, LongValueQueue } from '../../../io/codec/long-value-queue.ts';
 import {
   type IncomingStream,
   type Interaction,
@@ -13,27 +13,27 @@ import {
   type Stream,
   streamErrorCodes,
   type StreamSink,
-} from '../../link/api.js';
-import { callerHeader, isSystemService, userHeader, viaHeader } from '../../access/system-names.js';
-import type { MethodKind } from '../api.js';
-import type { CallHead, Route, RoutedHead } from '../call-metadata.js';
-import { readCompositeMetadata } from '../composite-metadata.js';
-import { isDefinitionsRequest, LinkCodec, type LinkCodecs } from '../link-values.js';
-import { createRawCodec, decodeData } from '../raw-codec.js';
-import type { Registration, ServedMethod } from './registration.js';
-import type { ErrorOrigin } from '../../../base/error-body.js';
-import { writeError } from '../remote-error.js';
-import { toForeignCodec } from '../foreign-codec.js';
-import { DecodingSink } from './account-sink.js';
-import { HandlerQueue } from './handler-queue.js';
-import type { AccountCall, LinkAccounts } from './link-accounts.js';
-import { LongInputs } from './long-inputs.js';
-import { type FoundRoute, RouteCache } from './route-cache.js';
-import { acceptScalecubeCall, type AdaptingRequest } from './scalecube-call.js';
-import type { ResponsePort } from './response-port.js';
-import { ServedCall, type ServingContext } from './served-call.js';
-import { StreamPort } from './stream-port.js';
-import { withOptionalNulls } from './optional-nulls.js';
+} from '../../link/api.ts';
+import { callerHeader, isSystemService, userHeader, viaHeader } from '../../access/system-names.ts';
+import type { MethodKind } from '../api.ts';
+import type { CallHead, Route, RoutedHead } from '../call-metadata.ts';
+import { readCompositeMetadata } from '../composite-metadata.ts';
+import { isDefinitionsRequest, LinkCodec, type LinkCodecs } from '../link-values.ts';
+import { createRawCodec, decodeData } from '../raw-codec.ts';
+import type { Registration, ServedMethod } from './registration.ts';
+import type { ErrorOrigin } from '../../../base/error-body.ts';
+import { writeError } from '../remote-error.ts';
+import { toForeignCodec } from '../foreign-codec.ts';
+import { DecodingSink } from './account-sink.ts';
+import { HandlerQueue } from './handler-queue.ts';
+import type { AccountCall, LinkAccounts } from './link-accounts.ts';
+import { LongInputs } from './long-inputs.ts';
+import { type FoundRoute, RouteCache } from './route-cache.ts';
+import { acceptScalecubeCall, type AdaptingRequest } from './scalecube-call.ts';
+import type { ResponsePort } from './response-port.ts';
+import { ServedCall, type ServingContext } from './served-call.ts';
+import { StreamPort } from './stream-port.ts';
+import { withOptionalNulls } from './optional-nulls.ts';
 
 export interface RpcServerDeps {
   readonly links: Links;

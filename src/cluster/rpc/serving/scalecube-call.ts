@@ -8,13 +8,13 @@
  *
  * See docs/decisions/0166-scalecube-clients.md.
  */
-import { sameBytes } from '../../../base/bytes.js';
-import { plainErrorBody } from '../../../base/error-body.js';
-import { errorText } from '../../../base/errors.js';
-import { errorToStatus } from '../../../base/http-status.js';
-import { headersBytesMax, headersMax } from '../../../base/limits.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { textToBytes } from '../../../base/text.js';
+import { sameBytes } from '../../../base/bytes.ts';
+import { plainErrorBody } from '../../../base/error-body.ts';
+import { errorText } from '../../../base/errors.ts';
+import { errorToStatus } from '../../../base/http-status.ts';
+import { headersBytesMax, headersMax } from '../../../base/limits.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { textToBytes } from '../../../base/text.ts';
 import {
   type IncomingStream,
   type Link,
@@ -22,14 +22,14 @@ import {
   streamErrorCodes,
   type StreamFault,
   type StreamSink,
-} from '../../link/api.js';
-import { ignoringSink } from '../../link/machine/ignoring-sink.js';
-import { compositeMime } from '../../link/stream-kinds.js';
-import type { MethodKind } from '../api.js';
-import { binaryHeaders, jsonHeaders, type ScalecubeHeaders } from '../calling/scalecube-headers.js';
-import { findRoute, isHeader, type RsocketRequest } from '../composite-metadata.js';
-import { readError } from '../remote-error.js';
-import type { ServedMethod } from './registration.js';
+} from '../../link/api.ts';
+import { ignoringSink } from '../../link/machine/ignoring-sink.ts';
+import { compositeMime } from '../../link/stream-kinds.ts';
+import type { MethodKind } from '../api.ts';
+import { binaryHeaders, jsonHeaders, type ScalecubeHeaders } from '../calling/scalecube-headers.ts';
+import { findRoute, isHeader, type RsocketRequest } from '../composite-metadata.ts';
+import { readError } from '../remote-error.ts';
+import type { ServedMethod } from './registration.ts';
 
 /** A request whose kind depends on its method. */
 export interface AdaptingRequest extends RsocketRequest {

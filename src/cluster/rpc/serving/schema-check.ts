@@ -1,7 +1,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { ClusterError } from '../../../base/errors.js';
-import { isThenable } from '../../../base/thenable.js';
-import { validateValue } from '../../../io/codec/validate-value.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { isThenable } from '../../../base/thenable.ts';
+import { validateValue } from '../../../io/codec/validate-value.ts';
 
 /** One validation issue that a schema found. */
 export interface SchemaIssue {

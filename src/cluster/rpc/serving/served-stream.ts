@@ -1,16 +1,16 @@
-import type { Clock } from '../../../base/clock.js';
-import type { ClusterError } from '../../../base/errors.js';
-import type { HeldItems } from '../../access/held-items.js';
-import { noQuotas } from '../../access/machine/quotas.js';
-import { isSystemService } from '../../access/system-names.js';
-import type { Usage } from '../../access/usage.js';
-import { CreditedQueue } from '../credited-queue.js';
-import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
-import { noteWrongOutput } from '../server-errors.js';
-import { prepareOutput, prepareOutputSync } from './call-output.js';
-import type { ServedMethod } from './registration.js';
-import type { ResponsePort } from './response-port.js';
-import { checkValueSync, findFinalError } from './schema-check.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { ClusterError } from '../../../base/errors.ts';
+import type { HeldItems } from '../../access/held-items.ts';
+import { noQuotas } from '../../access/machine/quotas.ts';
+import { isSystemService } from '../../access/system-names.ts';
+import type { Usage } from '../../access/usage.ts';
+import { CreditedQueue } from '../credited-queue.ts';
+import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.ts';
+import { noteWrongOutput } from '../server-errors.ts';
+import { prepareOutput, prepareOutputSync } from './call-output.ts';
+import type { ServedMethod } from './registration.ts';
+import type { ResponsePort } from './response-port.ts';
+import { checkValueSync, findFinalError } from './schema-check.ts';
 
 /** The parts of a `ServedCall` that its stream uses. */
 interface Call extends Pick<PumpTarget, 'signal' | 'complete' | 'fail'> {

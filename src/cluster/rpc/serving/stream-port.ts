@@ -1,19 +1,19 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import type { ErrorOrigin } from '../../../base/error-body.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import { type Codec, lentBytesMax } from '../../../io/codec/api.js';
-import { encodeLater } from '../../../io/codec/codec-queue.js';
-import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.js';
-import { LinkCodec } from '../link-values.js';
-import { checkItemSize } from '../payload-size.js';
-import { decodeData, isRawValue } from '../raw-codec.js';
-import { readError, writeError } from '../remote-error.js';
-import { creditExceededError } from './account-sink.js';
-import type { AccountCall } from './link-accounts.js';
-import type { ResponsePort } from './response-port.js';
-import type { ServedCall } from './served-call.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { ErrorOrigin } from '../../../base/error-body.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import { type Codec, lentBytesMax } from '../../../io/codec/api.ts';
+import { encodeLater } from '../../../io/codec/codec-queue.ts';
+import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.ts';
+import { LinkCodec } from '../link-values.ts';
+import { checkItemSize } from '../payload-size.ts';
+import { decodeData, isRawValue } from '../raw-codec.ts';
+import { readError, writeError } from '../remote-error.ts';
+import { creditExceededError } from './account-sink.ts';
+import type { AccountCall } from './link-accounts.ts';
+import type { ResponsePort } from './response-port.ts';
+import type { ServedCall } from './served-call.ts';
 
 /** The result of `encodeAhead`. */
 class EncodedValue {

@@ -1,8 +1,8 @@
-import { sameBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { TableDigest } from '../../membership/api.js';
-import { rowHash } from './row-hash.js';
-import type { TableLimits } from './table-limits.js';
+import { sameBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { TableDigest } from '../../membership/api.ts';
+import { rowHash } from './row-hash.ts';
+import type { TableLimits } from './table-limits.ts';
 
 /** One row of this node, and the revision that last changed it. */
 export interface OwnRow {

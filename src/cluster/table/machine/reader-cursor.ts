@@ -1,7 +1,7 @@
-import type { ByteWriter } from '../../../base/bytes.js';
-import type { OwnPart, OwnRow } from './own-part.js';
-import type { TableLimits } from './table-limits.js';
-import { rowOps, tableMessages, writeHead } from './table-wire.js';
+import type { ByteWriter } from '../../../base/bytes.ts';
+import type { OwnPart, OwnRow } from './own-part.ts';
+import type { TableLimits } from './table-limits.ts';
+import { rowOps, tableMessages, writeHead } from './table-wire.ts';
 
 /**
  * A snapshot that is being sent. `base` is the revision at which it began, and `index` the number of its next chunk.

@@ -1,9 +1,9 @@
-import { type ByteReader, emptyBytes, sameBytes } from '../../../base/bytes.js';
-import type { NodeId } from '../../../base/ids.js';
-import type { TableDigest } from '../../membership/api.js';
-import { rowHash } from './row-hash.js';
-import type { TableLimits } from './table-limits.js';
-import { rowOps } from './table-wire.js';
+import { type ByteReader, emptyBytes, sameBytes } from '../../../base/bytes.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import type { TableDigest } from '../../membership/api.ts';
+import { rowHash } from './row-hash.ts';
+import type { TableLimits } from './table-limits.ts';
+import { rowOps } from './table-wire.ts';
 
 /** Is notified of each changed row. */
 export interface ReplicaListener {

@@ -1,4 +1,4 @@
-import { hashBytes, hashText } from '../../../base/hash.js';
+import { hashBytes, hashText } from '../../../base/hash.ts';
 
 /**
  * The hash of one row of a shared table. Nodes compare the XOR of these hashes over all rows of a writer, to detect a

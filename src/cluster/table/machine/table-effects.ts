@@ -3,9 +3,9 @@
  * which does the I/O. A *part* is the rows that one node writes in a table, and a *digest* is their revision and hash.
  * A `link` parameter is the id of the link to a peer.
  */
-import type { NodeId } from '../../../base/ids.js';
-import type { TableDigest } from '../../membership/api.js';
-import type { TableChange } from '../api.js';
+import type { NodeId } from '../../../base/ids.ts';
+import type { TableDigest } from '../../membership/api.ts';
+import type { TableChange } from '../api.ts';
 
 /** Effects that the driver performs for the table state machine. None of them may call back into the state machine. */
 export interface TableEffects {

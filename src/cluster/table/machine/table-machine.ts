@@ -1,16 +1,16 @@
-import { assert } from '../../../base/assert.js';
-import { type ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError } from '../../../base/errors.js';
-import { isSameNode, type NodeId } from '../../../base/ids.js';
-import type { TableDigest } from '../../membership/api.js';
-import type { ReceivedDigest, PumpCredit, TableCounts, TableEffects, TablePeer } from './table-effects.js';
-import { OwnPart } from './own-part.js';
-import { ReaderCursor } from './reader-cursor.js';
-import { Replica, type ReplicaListener, type ReplicaOutcome } from './replica.js';
-import { latestEpochsMax, tableNameBytesMax, tablesMax, type TableLimits } from './table-limits.js';
-import { readHead, tableMessages, writeHead } from './table-wire.js';
+import { assert } from '../../../base/assert.ts';
+import { type ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { isSameNode, type NodeId } from '../../../base/ids.ts';
+import type { TableDigest } from '../../membership/api.ts';
+import type { ReceivedDigest, PumpCredit, TableCounts, TableEffects, TablePeer } from './table-effects.ts';
+import { OwnPart } from './own-part.ts';
+import { ReaderCursor } from './reader-cursor.ts';
+import { Replica, type ReplicaListener, type ReplicaOutcome } from './replica.ts';
+import { latestEpochsMax, tableNameBytesMax, tablesMax, type TableLimits } from './table-limits.ts';
+import { readHead, tableMessages, writeHead } from './table-wire.ts';
 
 /**
  * State machine of the shared tables, such as those of services and subscriptions, driven by `SharedTables`. Each node

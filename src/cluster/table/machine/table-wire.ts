@@ -11,9 +11,9 @@
  * `changes` bring a reader from revision `from` to `through`. The chunks of a snapshot are numbered by `index`. After
  * the last one the reader is at revision `base`, and the changes since `base` follow.
  */
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { wireVersionMin } from '../../../base/limits.js';
-import { tableNameBytesMax } from './table-limits.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { wireVersionMin } from '../../../base/limits.ts';
+import { tableNameBytesMax } from './table-limits.ts';
 
 /** Kinds of messages, as on the wire. */
 export const tableMessages = { changes: 1, snapshot: 2, held: 3, pull: 4 } as const;

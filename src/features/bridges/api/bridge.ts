@@ -4,16 +4,16 @@
  * link. A forward is an item of the bridge file that selects events to send. A part is one of the bridge's queues, with
  * its own link.
  */
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import type { Logger } from '../../../base/logger.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import type { Connection } from '../../../io/transport/connections.js';
-import type { ReadDeviceHistory } from '../../devices/api.js';
-import type { BridgeFailure } from './bridge-results.js';
-import type { ConnectTls } from '../../../io/tls/tls-options.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import type { Connection } from '../../../io/transport/connections.ts';
+import type { ReadDeviceHistory } from '../../devices/api.ts';
+import type { BridgeFailure } from './bridge-results.ts';
+import type { ConnectTls } from '../../../io/tls/tls-options.ts';
 
-export type { BridgeFailure } from './bridge-results.js';
+export type { BridgeFailure } from './bridge-results.ts';
 
 /**
  * The connector for one kind of external system. It implements only the protocol. The bridge provides the queue,

@@ -4,25 +4,25 @@
  * and the bridge provides the queue on disk, retries and failover. Every message has a key, and messages with the same
  * key keep their order.
  */
-import type { FeatureHost } from '../../../host/feature.js';
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import type { BridgeInfo } from '../api.js';
-import type { ConnectorState } from '../connector-state.js';
-import { type BridgeFile, type BridgeSource, type ConnectorEntry, readBridge } from '../file/read-bridge.js';
-import { createFileTools } from '../file-tools.js';
-import { loadBridges } from '../load-bridges.js';
-import type { SentState } from '../part-runner.js';
-import type { BridgeServer } from './bridge.js';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import type { BridgeInfo } from '../api.ts';
+import type { ConnectorState } from '../connector-state.ts';
+import { type BridgeFile, type BridgeSource, type ConnectorEntry, readBridge } from '../file/read-bridge.ts';
+import { createFileTools } from '../file-tools.ts';
+import { loadBridges } from '../load-bridges.ts';
+import type { SentState } from '../part-runner.ts';
+import type { BridgeServer } from './bridge.ts';
 
-export type { ConnectorState, ConnectorStateOwner } from '../connector-state.js';
-export { firstHost, requireOneHost } from '../connectors/clients.js';
-export { clickHouseToken } from '../connectors/http/clickhouse-token.js';
-export { toError, toRefusal } from '../connectors/http/http-refusals.js';
-export { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../connectors/outcome.js';
-export { timescaleSql, toHypertableSql } from '../connectors/sql/postgresql-tables.js';
-export { serverToLogin } from '../connectors/sql/server-login.js';
+export type { ConnectorState, ConnectorStateOwner } from '../connector-state.ts';
+export { firstHost, requireOneHost } from '../connectors/clients.ts';
+export { clickHouseToken } from '../connectors/http/clickhouse-token.ts';
+export { toError, toRefusal } from '../connectors/http/http-refusals.ts';
+export { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../connectors/outcome.ts';
+export { timescaleSql, toHypertableSql } from '../connectors/sql/postgresql-tables.ts';
+export { serverToLogin } from '../connectors/sql/server-login.ts';
 
 /**
  * The definition of a feature's bridge, which has a single queue. Its fields come from a document that a user has

@@ -1,7 +1,7 @@
-import type { ConnectionTest } from '../../../host/resource-kind.js';
+import type { ConnectionTest } from '../../../host/resource-kind.ts';
 import pc from 'picocolors';
-import type { BridgeInfo, BridgeServerInfo } from '../api.js';
-import { escapeControls } from '../../../base/log-text.js';
+import type { BridgeInfo, BridgeServerInfo } from '../api.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 
 /** Formats a bridge as one line of a list. */
 export function bridgeToLine({ name, type, state, trouble, counters, intake }: BridgeInfo): string {

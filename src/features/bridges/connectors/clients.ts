@@ -1,6 +1,6 @@
 /** Helpers for the connectors of bridges, which speak to external systems, often through their client libraries. */
-import { ClusterError } from '../../../base/errors.js';
-import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../api/bridge.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../api/bridge.ts';
 
 /** Returns a Buffer view of the bytes, without copying. */
 export function toBuffer(bytes: Uint8Array): Buffer {

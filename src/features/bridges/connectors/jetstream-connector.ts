@@ -3,11 +3,11 @@ import { connect, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type * as JetStream from '@nats-io/jetstream';
 import type * as Nats from '@nats-io/transport-node';
-import type { Resolved } from '../../../config/field.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { textToBytes, utf8Length } from '../../../base/text.js';
-import { loadPeer } from '../../../io/nodejs/optional-peers.js';
+import type { Resolved } from '../../../config/field.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { textToBytes, utf8Length } from '../../../base/text.ts';
+import { loadPeer } from '../../../io/nodejs/optional-peers.ts';
 import type {
   BridgeContext,
   BridgeEnd,
@@ -15,11 +15,11 @@ import type {
   BridgeMessage,
   BridgeServer,
   ReceivedMessage,
-} from '../api/bridge.js';
-import { firstHost, headersOf, hostToString, requireOneHost, requireString } from './clients.js';
-import { BatchOutcome, type Refusal } from './outcome.js';
-import { parseFields } from '../file/fields.js';
-import { jetstreamFields, jetstreamSubscriptionFields } from './options.js';
+} from '../api/bridge.ts';
+import { firstHost, headersOf, hostToString, requireOneHost, requireString } from './clients.ts';
+import { BatchOutcome, type Refusal } from './outcome.ts';
+import { parseFields } from '../file/fields.ts';
+import { jetstreamFields, jetstreamSubscriptionFields } from './options.ts';
 
 interface Session {
   readonly nats: typeof Nats;

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 
 const magic = 0x04_22_4d_18;
 const hasBlockChecksums = 0x10;

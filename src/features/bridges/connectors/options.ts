@@ -1,6 +1,6 @@
 /** The fields of the built-in connectors. This file loads no client library. */
-import type { Group } from '../../../config/field.js';
-import { utf8Length } from '../../../base/text.js';
+import type { Group } from '../../../config/field.ts';
+import { utf8Length } from '../../../base/text.ts';
 import {
   boolean,
   choice,
@@ -12,7 +12,7 @@ import {
   having,
   map,
   size,
-} from '../../../config/kinds.js';
+} from '../../../config/kinds.ts';
 import {
   anyString,
   bridgeSecret,
@@ -21,7 +21,7 @@ import {
   signingSecret,
   template,
   stringList,
-} from '../file/field-kinds.js';
+} from '../file/field-kinds.ts';
 
 const shortText = converted(anyString, (text) => {
   if (utf8Length(text) <= 65_000) return text;

@@ -1,8 +1,8 @@
-import { type Clock, type MonotonicMs, after } from '../../../base/clock.js';
-import { errorText, withoutCode } from '../../../base/errors.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { finishSoon } from '../../../io/codec/codec-queue.js';
-import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.js';
+import { type Clock, type MonotonicMs, after } from '../../../base/clock.ts';
+import { errorText, withoutCode } from '../../../base/errors.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { finishSoon } from '../../../io/codec/codec-queue.ts';
+import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.ts';
 
 /**
  * The reason why a server did not accept a message or a request. The kinds `refused` and `too-large` are final. The

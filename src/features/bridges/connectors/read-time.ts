@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.js';
-import { findShortJson } from '../../../io/codec/json-writer.js';
-import { isTimeValue } from './values.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.ts';
+import { findShortJson } from '../../../io/codec/json-writer.ts';
+import { isTimeValue } from './values.ts';
 
 /** A time with nanosecond precision. */
 export interface ExactTime {

@@ -1,9 +1,9 @@
 import { isIP } from 'node:net';
 import type * as Redis from '@redis/client';
-import { after } from '../../../base/clock.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { within } from '../../../base/time/waiting.js';
-import { loadPeer } from '../../../io/nodejs/optional-peers.js';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { within } from '../../../base/time/waiting.ts';
+import { loadPeer } from '../../../io/nodejs/optional-peers.ts';
 import type {
   BridgeContext,
   BridgeEnd,
@@ -13,11 +13,11 @@ import type {
   BridgePlan,
   BridgeServer,
   ReceivedMessage,
-} from '../api/bridge.js';
-import { firstHost, headersOf, requireOneHost, requireString, forwardOf, toBuffer } from './clients.js';
-import { BatchOutcome } from './outcome.js';
-import { parseFields } from '../file/fields.js';
-import { redisFields, redisForwardFields, redisRouteFields } from './options.js';
+} from '../api/bridge.ts';
+import { firstHost, headersOf, requireOneHost, requireString, forwardOf, toBuffer } from './clients.ts';
+import { BatchOutcome } from './outcome.ts';
+import { parseFields } from '../file/fields.ts';
+import { redisFields, redisForwardFields, redisRouteFields } from './options.ts';
 
 interface RedisSettings {
   readonly group: string;

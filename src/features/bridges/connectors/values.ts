@@ -1,9 +1,9 @@
 /** Converts the results of expressions for external systems that have typed values. */
-import { isDate, isMap, isPlainObject } from '../../../base/data.js';
-import { ClusterError } from '../../../base/errors.js';
-import { toJson } from '../../../base/plain-json.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { toJsonInSlices } from '../../../io/codec/json-writer.js';
+import { isDate, isMap, isPlainObject } from '../../../base/data.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { toJsonInSlices } from '../../../io/codec/json-writer.ts';
 
 /** The fields of an object or map. Throws for other values. */
 export function fieldsOf(value: unknown, what: string): [string, unknown][] {

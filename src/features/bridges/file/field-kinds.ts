@@ -2,15 +2,15 @@
  * Field types that are specific to bridges. Parsing them needs the expression compiler and the secrets of the bridge
  * file.
  */
-import { must } from '../../../base/assert.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { isRecord } from '../../../config/field-errors.js';
-import type { Field, ReadContext, ReadOptions } from '../../../config/field.js';
-import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.js';
-import { findFileName } from '../../../config/read-leaf.js';
-import { type LateSecret, resolveSecret } from '../../../config/secret-text.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import type { SecretRedactor } from './secret-redactor.js';
+import { must } from '../../../base/assert.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { isRecord } from '../../../config/field-errors.ts';
+import type { Field, ReadContext, ReadOptions } from '../../../config/field.ts';
+import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.ts';
+import { findFileName } from '../../../config/read-leaf.ts';
+import { type LateSecret, resolveSecret } from '../../../config/secret-text.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import type { SecretRedactor } from './secret-redactor.ts';
 
 /** A compiled expression or template. */
 export type EventFunction<Value> = (event: BusEvent) => Value;

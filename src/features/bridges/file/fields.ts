@@ -1,8 +1,8 @@
-import { assert } from '../../../base/assert.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
-import { secretOptionError } from '../../../base/option-checks.js';
-import { toJson } from '../../../base/plain-json.js';
-import { isRecord, pathToText } from '../../../config/field-errors.js';
+import { assert } from '../../../base/assert.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
+import { secretOptionError } from '../../../base/option-checks.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { isRecord, pathToText } from '../../../config/field-errors.ts';
 import {
   type Field,
   type FieldError,
@@ -12,12 +12,12 @@ import {
   type Resolved,
   type Shape,
   findShortName,
-} from '../../../config/field.js';
-import { boolean, choice, count, duration, fields } from '../../../config/kinds.js';
-import { findField, read } from '../../../config/read.js';
-import { findNumber } from '../../../config/read-leaf.js';
-import { findSpelling } from '../../../config/similar-names.js';
-import type { BridgeSettings } from '../api/bridge.js';
+} from '../../../config/field.ts';
+import { boolean, choice, count, duration, fields } from '../../../config/kinds.ts';
+import { findField, read } from '../../../config/read.ts';
+import { findNumber } from '../../../config/read-leaf.ts';
+import { findSpelling } from '../../../config/similar-names.ts';
+import type { BridgeSettings } from '../api/bridge.ts';
 import {
   anyString,
   bridgeSecret,
@@ -28,8 +28,8 @@ import {
   template,
   stringList,
   toolsByOptions,
-} from './field-kinds.js';
-import type { SecretRedactor } from './secret-redactor.js';
+} from './field-kinds.ts';
+import type { SecretRedactor } from './secret-redactor.ts';
 
 /** The expression compiler and the secrets, which all field groups of a bridge file share. */
 export interface FieldTools {

@@ -3,18 +3,18 @@
  * the forwards (what to send) and the subscriptions (what to receive). The remaining fields go to the connector, the
  * code that speaks to that kind of server.
  */
-import { optionError, withoutUndefined } from '../../../base/option-checks.js';
-import type { FailoverRules } from '../machine/failover.js';
-import type { SendRules } from '../machine/send-window.js';
-import type { BridgeConnector, BridgeEnd } from '../api/bridge.js';
-import type { StreamDefinition } from '../../../state/streams/api.js';
-import type { ConnectorState } from '../connector-state.js';
-import { deliveryFields } from '../options.js';
-import { Fields, type FieldTools } from './fields.js';
-import { type Forward, readForward, readSubscription, type Route } from './read-routes.js';
-import { readServers, type ServerEntry } from './read-servers.js';
-import type { SecretRedactor } from './secret-redactor.js';
-import type { ReadOptions } from '../../../config/field.js';
+import { optionError, withoutUndefined } from '../../../base/option-checks.ts';
+import type { FailoverRules } from '../machine/failover.ts';
+import type { SendRules } from '../machine/send-window.ts';
+import type { BridgeConnector, BridgeEnd } from '../api/bridge.ts';
+import type { StreamDefinition } from '../../../state/streams/api.ts';
+import type { ConnectorState } from '../connector-state.ts';
+import { deliveryFields } from '../options.ts';
+import { Fields, type FieldTools } from './fields.ts';
+import { type Forward, readForward, readSubscription, type Route } from './read-routes.ts';
+import { readServers, type ServerEntry } from './read-servers.ts';
+import type { SecretRedactor } from './secret-redactor.ts';
+import type { ReadOptions } from '../../../config/field.ts';
 
 /** Describes how to select and load a connector. */
 export interface ConnectorEntry {

@@ -6,18 +6,18 @@
  * The topics of this cluster's MQTT clients are under `/mqtt` on the bus. The field `localTopic` names such a topic or
  * filter in MQTT notation.
  */
-import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-within-heap.js';
-import { bytesToText } from '../../../base/text.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { parsePattern, type TopicPattern, topicSegment } from '../../../base/topic.js';
-import { isUtf8 } from '../../../io/mqtt/machine/read-fields.js';
-import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
-import { type RouteStrings, hashRouteStrings } from '../machine/route-traits.js';
-import type { Expression, EventFunction } from './field-kinds.js';
-import type { Fields } from './fields.js';
-import { fields as declare } from '../../../config/kinds.js';
+import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-within-heap.ts';
+import { bytesToText } from '../../../base/text.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { parsePattern, type TopicPattern, topicSegment } from '../../../base/topic.ts';
+import { isUtf8 } from '../../../io/mqtt/machine/read-fields.ts';
+import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.ts';
+import { type RouteStrings, hashRouteStrings } from '../machine/route-traits.ts';
+import type { Expression, EventFunction } from './field-kinds.ts';
+import type { Fields } from './fields.ts';
+import { fields as declare } from '../../../config/kinds.ts';
 
 /** A parsed item of `subscription`, and the base type of a forward. */
 export interface Route {

@@ -1,10 +1,10 @@
-import type { Resolved } from '../../../config/field.js';
-import type { BridgeServer, BridgeTls } from '../api/bridge.js';
-import { type loginFields, serverFields } from '../options.js';
-import type { SecretReader } from './field-kinds.js';
-import type { Fields } from './fields.js';
-import type { SecretRedactor } from './secret-redactor.js';
-import { variableDelimiter, type ServerAddress } from './server-address.js';
+import type { Resolved } from '../../../config/field.ts';
+import type { BridgeServer, BridgeTls } from '../api/bridge.ts';
+import { type loginFields, serverFields } from '../options.ts';
+import type { SecretReader } from './field-kinds.ts';
+import type { Fields } from './fields.ts';
+import type { SecretRedactor } from './secret-redactor.ts';
+import { variableDelimiter, type ServerAddress } from './server-address.ts';
 
 /** A server of a bridge file. Its `url` has `${NAME}` for each variable. */
 export interface ServerEntry extends Pick<BridgeServer, 'url' | 'scheme'> {

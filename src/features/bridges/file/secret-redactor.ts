@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { errorText, readField, withoutCode } from '../../../base/errors.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { errorText, readField, withoutCode } from '../../../base/errors.ts';
 
 /**
  * Returns a function that reads an environment variable or a file of the node. Throws if the bridge may not read it.

@@ -1,5 +1,5 @@
-import { converted, lateSecret } from '../../../config/kinds.js';
-import type { BridgeServer } from '../api/bridge.js';
+import { converted, lateSecret } from '../../../config/kinds.ts';
+import type { BridgeServer } from '../api/bridge.ts';
 
 /** A parsed server address. In its strings, each variable name is enclosed in `variableDelimiter`. */
 export type ServerAddress = Omit<BridgeServer, 'tls'>;

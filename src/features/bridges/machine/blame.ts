@@ -4,7 +4,7 @@
  * destination, such as a table.
  */
 
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 
 /**
  * Failure history of a suspect: a message that has failed in a batch of its own, with an error that either it or the

@@ -1,6 +1,6 @@
-import type { Random } from '../../../base/random.js';
-import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
-import type { BridgeServerInfo } from '../api/bridge-results.js';
+import type { Random } from '../../../base/random.ts';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
+import type { BridgeServerInfo } from '../api/bridge-results.ts';
 
 /** Timing of the failover. Exponential backoff applies to each server, and to each round through the list. */
 export interface FailoverRules extends Backoff {

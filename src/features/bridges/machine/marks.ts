@@ -3,7 +3,7 @@
  * bridges and servers forever. The route header records the route to which a stored message belongs. A route is an item
  * of the bridge file: a forward, which sends events, or a subscription, which receives them.
  */
-import { hashText } from '../../../base/hash.js';
+import { hashText } from '../../../base/hash.ts';
 
 /** Header with the id of a message. */
 export const idHeader = 'scalebus-id';

@@ -6,7 +6,7 @@
  * range of waiting records are therefore stored with the queue. Each has a fingerprint (the stored field `traits`), a
  * hash of its fields by which it is found in the edited file.
  */
-import { matchesSegments, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.js';
+import { matchesSegments, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.ts';
 
 /** The patterns and the fingerprint of a forward. */
 export interface ForwardOutline {

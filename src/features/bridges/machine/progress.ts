@@ -1,7 +1,7 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { BridgeCounters } from '../api/bridge-results.js';
-import type { PastForwards } from './past-forwards.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { BridgeCounters } from '../api/bridge-results.ts';
+import type { PastForwards } from './past-forwards.ts';
 
 /** A half-open range of sequences. */
 export type Span = readonly [first: number, next: number];

@@ -3,7 +3,7 @@
  * bridge file was edited meanwhile. Routes have no names, so they are identified by fingerprints ("traits") of their
  * fields, which still partly match after an edit. See docs/decisions/0063-a-message-keeps-its-forward.md.
  */
-import { hashText } from '../../../base/hash.js';
+import { hashText } from '../../../base/hash.ts';
 
 /**
  * The fields of a route, serialized in four groups. `remote` is its location on the server, and `local` its topics on

@@ -1,8 +1,8 @@
-import { type Retry, retryDelayMs } from '../../../base/time/backoff.js';
-import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
-import { type BlameItem, Blame } from './blame.js';
-import { Outages } from './outages.js';
-import { countSpans, type SendProgress, type Span } from './progress.js';
+import { type Retry, retryDelayMs } from '../../../base/time/backoff.ts';
+import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.ts';
+import { type BlameItem, Blame } from './blame.ts';
+import { Outages } from './outages.ts';
+import { countSpans, type SendProgress, type Span } from './progress.ts';
 
 /** Limits of batches, rate and attempts. */
 export interface SendRules extends Retry {

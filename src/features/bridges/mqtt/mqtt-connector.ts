@@ -1,9 +1,9 @@
-import { textToBytes } from '../../../base/text.js';
-import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
-import type { BridgeConnector, BridgeContext, BridgeEnd, BridgePlan, BridgeServer } from '../api/bridge.js';
-import { MqttLink } from './mqtt-link.js';
-import { LinkHistory } from './mqtt-outbox.js';
-import { type MqttSettings, readMqttSettings, selectRetained } from './mqtt-settings.js';
+import { textToBytes } from '../../../base/text.ts';
+import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.ts';
+import type { BridgeConnector, BridgeContext, BridgeEnd, BridgePlan, BridgeServer } from '../api/bridge.ts';
+import { MqttLink } from './mqtt-link.ts';
+import { LinkHistory } from './mqtt-outbox.ts';
+import { type MqttSettings, readMqttSettings, selectRetained } from './mqtt-settings.ts';
 
 /**
  * The bridge connector for a remote MQTT broker. Besides the main connection, it opens short ones for three purposes:

@@ -1,8 +1,8 @@
-import { propertiesToHeaders } from '../../broker/api/event-message.js';
-import type { PublishPacket, SubscribeFilter } from '../../../io/mqtt/machine/packets.js';
-import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { ReceivedMessage, WaitingRetained } from '../api/bridge.js';
-import type { MqttSettings } from './mqtt-settings.js';
+import { propertiesToHeaders } from '../../broker/api/event-message.ts';
+import type { PublishPacket, SubscribeFilter } from '../../../io/mqtt/machine/packets.ts';
+import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { ReceivedMessage, WaitingRetained } from '../api/bridge.ts';
+import type { MqttSettings } from './mqtt-settings.ts';
 
 /** A received message that has not been acknowledged yet. */
 interface Arrival extends ReceivedMessage, Pick<PublishPacket, 'qos' | 'packetId'> {

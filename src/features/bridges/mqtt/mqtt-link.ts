@@ -1,13 +1,13 @@
-import { ClusterError } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { Pending } from '../../../base/pending.js';
-import { type ClientLogin, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.js';
-import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedMessage } from '../api/bridge.js';
-import type { Connection } from '../../../io/transport/connections.js';
-import { MqttInbox } from './mqtt-inbox.js';
-import { type LinkHistory, MqttOutbox, type BatchEntry } from './mqtt-outbox.js';
-import { type MqttSettings, selectRetained } from './mqtt-settings.js';
-import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { Pending } from '../../../base/pending.ts';
+import { type ClientLogin, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.ts';
+import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedMessage } from '../api/bridge.ts';
+import type { Connection } from '../../../io/transport/connections.ts';
+import { MqttInbox } from './mqtt-inbox.ts';
+import { type LinkHistory, MqttOutbox, type BatchEntry } from './mqtt-outbox.ts';
+import { type MqttSettings, selectRetained } from './mqtt-settings.ts';
+import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.ts';
 
 interface LinkParts {
   readonly settings: MqttSettings;

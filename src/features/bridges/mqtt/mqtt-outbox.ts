@@ -1,13 +1,13 @@
-import { Pending } from '../../../base/pending.js';
-import { utf8Length } from '../../../base/text.js';
-import { idHeader } from '../machine/marks.js';
-import type { ClientMachine } from '../../../io/mqtt/machine/client/client-machine.js';
-import { type ClientMessage, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.js';
-import { headersToProperties } from '../../broker/api/event-message.js';
-import type { Properties } from '../../../io/mqtt/machine/packets.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { BridgeFailure, BridgeMessage } from '../api/bridge.js';
-import { isRetained, isTopic, type MqttSettings } from './mqtt-settings.js';
+import { Pending } from '../../../base/pending.ts';
+import { utf8Length } from '../../../base/text.ts';
+import { idHeader } from '../machine/marks.ts';
+import type { ClientMachine } from '../../../io/mqtt/machine/client/client-machine.ts';
+import { type ClientMessage, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.ts';
+import { headersToProperties } from '../../broker/api/event-message.ts';
+import type { Properties } from '../../../io/mqtt/machine/packets.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { BridgeFailure, BridgeMessage } from '../api/bridge.ts';
+import { isRetained, isTopic, type MqttSettings } from './mqtt-settings.ts';
 
 /**
  * State that outlives a connection, used to find a message that the server refuses. An MQTT 3.1.1 server can refuse a

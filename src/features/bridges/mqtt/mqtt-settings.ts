@@ -1,12 +1,12 @@
-import { textToBytes, utf8Length } from '../../../base/text.js';
-import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
-import type { SubscribeFilter, WillFields } from '../../../io/mqtt/machine/packets.js';
-import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { BridgeMessage, BridgePlan, BridgeSettings, WantedRetained } from '../api/bridge.js';
-import type { Resolved } from '../../../config/field.js';
-import { findSpelling } from '../../../config/similar-names.js';
-import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../connectors/options.js';
-import { parseFields } from '../file/fields.js';
+import { textToBytes, utf8Length } from '../../../base/text.ts';
+import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.ts';
+import type { SubscribeFilter, WillFields } from '../../../io/mqtt/machine/packets.ts';
+import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { BridgeMessage, BridgePlan, BridgeSettings, WantedRetained } from '../api/bridge.ts';
+import type { Resolved } from '../../../config/field.ts';
+import { findSpelling } from '../../../config/similar-names.ts';
+import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../connectors/options.ts';
+import { parseFields } from '../file/fields.ts';
 
 /** Flags of a forward or a subscription. If `retain` is undefined, a message keeps its own flag. */
 interface RouteFlags {

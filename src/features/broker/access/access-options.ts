@@ -1,7 +1,7 @@
-import type { Resolved } from '../../../config/field.js';
-import { count, duration, fields, having, list, map, secret, text } from '../../../config/kinds.js';
-import { clientTls } from '../../../io/tls/tls-fields.js';
-import { httpUrl } from '../logins/login-options.js';
+import type { Resolved } from '../../../config/field.ts';
+import { count, duration, fields, having, list, map, secret, text } from '../../../config/kinds.ts';
+import { clientTls } from '../../../io/tls/tls-fields.ts';
+import { httpUrl } from '../logins/login-options.ts';
 
 /** A service that decides about each topic and filter. It gets a POST with JSON. */
 export const authorizerFields = fields({

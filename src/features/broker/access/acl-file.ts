@@ -3,11 +3,11 @@
  * permissions of one client. It also compares two versions of the file, so that a reload can end the stored wills and
  * sessions that are no longer allowed.
  */
-import type { BrokerRights } from '../access.js';
-import { type EmqxRule, emqxRulesOf, isEmqxAcl, readEmqxAcl } from './emqx-acl.js';
-import { lineError, readLines } from './file-lines.js';
-import { type ClientNames, fillRule, findLevels, rulesToPermissions, type TopicRule } from './topic-rules.js';
-import type { SessionTest } from '../cluster/revoked-sessions.js';
+import type { BrokerRights } from '../access.ts';
+import { type EmqxRule, emqxRulesOf, isEmqxAcl, readEmqxAcl } from './emqx-acl.ts';
+import { lineError, readLines } from './file-lines.ts';
+import { type ClientNames, fillRule, findLevels, rulesToPermissions, type TopicRule } from './topic-rules.ts';
+import type { SessionTest } from '../cluster/revoked-sessions.ts';
 
 /** An ACL file in the format of mosquitto or EMQX. */
 export interface AclFile {

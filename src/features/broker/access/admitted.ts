@@ -5,12 +5,12 @@
  * gets a `Principal`, whose _grants_ are the functions that decide each of its actions. A _pass_ is extra information
  * from a device's login for the device gateway, such as that the device may only request its secret.
  */
-import { always, deviceGrants, type Grants } from '../../../cluster/access/grants.js';
-import type { Principal } from '../../../cluster/access/principal.js';
-import type { ConnectAttempt } from '../../devices/api/device.js';
-import type { LoginPass } from '../../devices/api/login-pass.js';
-import type { BrokerAdmission, BrokerGrant, BrokerLoginAnswer } from '../access.js';
-import type { AuthorizerPermissions } from './authorizer-permissions.js';
+import { always, deviceGrants, type Grants } from '../../../cluster/access/grants.ts';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import type { ConnectAttempt } from '../../devices/api/device.ts';
+import type { LoginPass } from '../../devices/api/login-pass.ts';
+import type { BrokerAdmission, BrokerGrant, BrokerLoginAnswer } from '../access.ts';
+import type { AuthorizerPermissions } from './authorizer-permissions.ts';
 
 /** A client that may connect. */
 export interface Admitted extends Pick<BrokerGrant, 'user' | 'untilMs'> {

@@ -1,10 +1,10 @@
-import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
-import type { Qos } from '../../../io/mqtt/machine/packets.js';
-import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { BrokerRights } from '../access.js';
-import type { ClientNames } from './topic-rules.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { findEntryCost } from '../../../cluster/access/machine/quotas.ts';
+import type { Qos } from '../../../io/mqtt/machine/packets.ts';
+import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { BrokerRights } from '../access.ts';
+import type { ClientNames } from './topic-rules.ts';
 
 /** The parts of a PUBLISH that are authorized. */
 export interface PublishAttempt {

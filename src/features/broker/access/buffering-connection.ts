@@ -4,15 +4,15 @@
  * external service that must first decide on their topics. This file holds packets back for both, so that
  * `BrokerClient` sees only packets that it can handle immediately.
  */
-import { takeoverDeliveriesMax } from '../../../cluster/bus/tenant-turns.js';
-import type { MqttLevel } from '../../../io/mqtt/machine/packets.js';
-import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
-import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
-import { findTopicError, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
-import type { AuthorizerPermissions, SubscribeAttempt } from './authorizer-permissions.js';
-import type { MessageThrottle } from './message-throttle.js';
-import type { TopicMount } from '../topic-mount.js';
+import { takeoverDeliveriesMax } from '../../../cluster/bus/tenant-turns.ts';
+import type { MqttLevel } from '../../../io/mqtt/machine/packets.ts';
+import { readPacket } from '../../../io/mqtt/machine/read-packet.ts';
+import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.ts';
+import { findTopicError, parseFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.ts';
+import type { AuthorizerPermissions, SubscribeAttempt } from './authorizer-permissions.ts';
+import type { MessageThrottle } from './message-throttle.ts';
+import type { TopicMount } from '../topic-mount.ts';
 
 export interface BufferingConnectionDeps {
   readonly connection: PacketConnection;

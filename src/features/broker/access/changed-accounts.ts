@@ -1,8 +1,8 @@
-import type { Access } from '../../../cluster/access/api.js';
-import type { SessionRights } from '../../../cluster/access/revocations.js';
-import type { Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { hashText } from '../../../base/hash.js';
+import type { Access } from '../../../cluster/access/api.ts';
+import type { SessionRights } from '../../../cluster/access/revocations.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { hashText } from '../../../base/hash.ts';
 
 /** An account whose persistent sessions must be checked, with a hash of its current permissions. */
 export type ChangedAccount = readonly [user: string, permissionsHash: number];

@@ -4,35 +4,35 @@
  * that decides on each topic. The result for an admitted client is a `Principal`, which holds its permissions and is
  * _revoked_ when its user's password or permissions change.
  */
-import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { hashText } from '../../../base/hash.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import type { Logger } from '../../../base/logger.js';
-import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
-import type { ConnectAttempt } from '../../devices/api/device.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { hashText } from '../../../base/hash.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
+import type { ConnectAttempt } from '../../devices/api/device.ts';
 import {
   type BrokerAdmission,
   type BrokerAuthExchange,
   type BrokerAuthMethod,
   type BrokerGrant,
   type BrokerRights,
-} from '../access.js';
-import { callLogin, callExchange, LoginFailure } from '../call-login.js';
-import type { NextAuthStep } from '../auth-exchange.js';
-import type { BrokerCounters } from '../broker-counters.js';
-import { AuthorizerPermissions, type Authorizer } from './authorizer-permissions.js';
-import { OwnedNames } from './owned-names.js';
-import { DenyList } from './deny-list.js';
-import { FailingLogins } from './failing-logins.js';
-import type { ClientNames } from './topic-rules.js';
-import { admissionToGrants, type Admitted, attachPass, type Login, type Verdict } from './admitted.js';
-import { Principal } from '../../../cluster/access/principal.js';
-import { Revocations } from '../../../cluster/access/revocations.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, readLoginName, tenantName, toClusterName } from '../../../base/tenant-names.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import type { GuessLimit } from '../../../cluster/access/guess-limit.js';
-import { guardLogin, type ThrottledLogin } from '../../devices/api/limit-guesses.js';
+} from '../access.ts';
+import { callLogin, callExchange, LoginFailure } from '../call-login.ts';
+import type { NextAuthStep } from '../auth-exchange.ts';
+import type { BrokerCounters } from '../broker-counters.ts';
+import { AuthorizerPermissions, type Authorizer } from './authorizer-permissions.ts';
+import { OwnedNames } from './owned-names.ts';
+import { DenyList } from './deny-list.ts';
+import { FailingLogins } from './failing-logins.ts';
+import type { ClientNames } from './topic-rules.ts';
+import { admissionToGrants, type Admitted, attachPass, type Login, type Verdict } from './admitted.ts';
+import { Principal } from '../../../cluster/access/principal.ts';
+import { Revocations } from '../../../cluster/access/revocations.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findTenant, readLoginName, tenantName, toClusterName } from '../../../base/tenant-names.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import type { GuessLimit } from '../../../cluster/access/guess-limit.ts';
+import { guardLogin, type ThrottledLogin } from '../../devices/api/limit-guesses.ts';
 
 export interface ClientGateDeps {
   readonly clock: Clock;

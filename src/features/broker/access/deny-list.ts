@@ -1,11 +1,11 @@
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import { findIpRange, findRemoteIp, isInRange } from '../../../base/ip-range.js';
-import { findTenant, readLoginName } from '../../../base/tenant-names.js';
-import { cautiousMs, majorityMs } from '../../../base/time/cautious-time.js';
-import type { ClientNames } from './topic-rules.js';
-import type { Revocation } from '../../../cluster/access/revocations.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import { findIpRange, findRemoteIp, isInRange } from '../../../base/ip-range.ts';
+import { findTenant, readLoginName } from '../../../base/tenant-names.ts';
+import { cautiousMs, majorityMs } from '../../../base/time/cautious-time.ts';
+import type { ClientNames } from './topic-rules.ts';
+import type { Revocation } from '../../../cluster/access/revocations.ts';
 
 /** Which clients a broker refuses. */
 export interface DenyTarget {

@@ -3,12 +3,12 @@
  * term such as `{allow, {username, "ann"}, publish, ["room/#"]}.`, and is converted to a test for the client and to
  * `TopicRule`s.
  */
-import { errorText } from '../../../base/errors.js';
-import { findIpRange, findRemoteIp, isInRange } from '../../../base/ip-range.js';
-import { type Pattern, toPattern } from '../../../expression/patterns.js';
-import { readTerms, type Term } from './erlang-terms.js';
-import { lineError, readLines } from './file-lines.js';
-import { type ClientNames, fillRule, findLevels, type TopicRule } from './topic-rules.js';
+import { errorText } from '../../../base/errors.ts';
+import { findIpRange, findRemoteIp, isInRange } from '../../../base/ip-range.ts';
+import { type Pattern, toPattern } from '../../../expression/patterns.ts';
+import { readTerms, type Term } from './erlang-terms.ts';
+import { lineError, readLines } from './file-lines.ts';
+import { type ClientNames, fillRule, findLevels, type TopicRule } from './topic-rules.ts';
 
 /** One entry of the file `acl.conf` of EMQX. */
 export interface EmqxRule {

@@ -2,7 +2,7 @@
  * A parser for the subset of Erlang syntax that occurs in `acl.conf`, the ACL file of the EMQX broker. A _term_ is an
  * Erlang value, such as `{allow, all}`. `emqx-acl.ts` interprets the result.
  */
-import { lineError } from './file-lines.js';
+import { lineError } from './file-lines.ts';
 
 /** An Erlang term, with the line on which it begins. Numbers are treated as atoms, and binaries as strings (`text`). */
 export type Term = { readonly line: number } & (

@@ -1,5 +1,5 @@
-import type { Clock, MonotonicMs } from '../../../base/clock.js';
-import type { Concern } from '../../../host/node-health.js';
+import type { Clock, MonotonicMs } from '../../../base/clock.ts';
+import type { Concern } from '../../../host/node-health.ts';
 
 /** A login is reported after this many failures in a row, because a single one may be a lost connection. */
 const failuresMin = 3;

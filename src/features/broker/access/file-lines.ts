@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../base/errors.js';
+import { ClusterError } from '../../../base/errors.ts';
 
 /** The lines of a file with their numbers, without empty lines and comments. */
 export function* readLines(text: string): Generator<readonly [number, string]> {

@@ -1,10 +1,10 @@
-import type { Access } from '../../../cluster/access/api.js';
-import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { countSteps, SliceQueue } from '../../../base/time/slices.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { ConnectedClient, GroupMember } from '../broker-context.js';
+import type { Access } from '../../../cluster/access/api.ts';
+import { isLabelSelector } from '../../../cluster/access/scope.ts';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { countSteps, SliceQueue } from '../../../base/time/slices.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { ConnectedClient, GroupMember } from '../broker-context.ts';
 
 /**
  * A connected client. `member` has its principal and subscriptions, and is set only if it has a shared subscription.

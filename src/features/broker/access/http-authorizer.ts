@@ -1,11 +1,11 @@
-import { findAddress } from '../../../base/address.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
-import { type LoginDeps, watchLoginTls } from '../logins/login-deps.js';
-import type { AuthorizerOptions } from './access-options.js';
-import type { Authorizer, AuthorizerDecision } from './authorizer-permissions.js';
-import { brokerMetrics } from '../broker-metrics.js';
+import { findAddress } from '../../../base/address.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.ts';
+import { type LoginDeps, watchLoginTls } from '../logins/login-deps.ts';
+import type { AuthorizerOptions } from './access-options.ts';
+import type { Authorizer, AuthorizerDecision } from './authorizer-permissions.ts';
+import { brokerMetrics } from '../broker-metrics.ts';
 
 /**
  * Creates an authorizer that calls an HTTP service to decide whether an MQTT client may publish on a topic or subscribe

@@ -1,8 +1,8 @@
-import type { Holding } from '../../../cluster/access/usage.js';
-import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { pingresp } from '../../../io/mqtt/machine/write-packet.js';
-import type { BrokerContext } from '../broker-context.js';
+import type { Holding } from '../../../cluster/access/usage.ts';
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { pingresp } from '../../../io/mqtt/machine/write-packet.ts';
+import type { BrokerContext } from '../broker-context.ts';
 
 export interface ThrottleDeps {
   readonly context: Pick<BrokerContext, 'clock' | 'reports' | 'traffic'>;

@@ -1,21 +1,21 @@
-import type { Access } from '../../../cluster/access/api.js';
-import { Revocations } from '../../../cluster/access/revocations.js';
-import type { Logger } from '../../../base/logger.js';
-import { guessesOf } from '../../../host/node-guesses.js';
-import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import { isHook } from '../../devices/api/directory.js';
-import type { Broker } from '../broker.js';
-import type { BrokerCounters } from '../broker-counters.js';
-import type { BrokerSettings, ListenerAccess } from '../broker-settings.js';
-import type { LoginDeps } from '../logins/login-deps.js';
-import type { ResolvedLogin } from '../logins/login-options.js';
-import { openLogin } from '../logins/open-login.js';
-import { tokenKinds } from '../logins/token-login.js';
-import type { Login } from './admitted.js';
-import type { Authorizer } from './authorizer-permissions.js';
-import { ClientGate, type ClientGateDeps } from './client-gate.js';
-import { openHttpAuthorizer } from './http-authorizer.js';
-import type { WatchedAcls } from './watched-acls.js';
+import type { Access } from '../../../cluster/access/api.ts';
+import { Revocations } from '../../../cluster/access/revocations.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { guessesOf } from '../../../host/node-guesses.ts';
+import type { WatchedFiles } from '../../../io/nodejs/watched-files.ts';
+import { isHook } from '../../devices/api/directory.ts';
+import type { Broker } from '../broker.ts';
+import type { BrokerCounters } from '../broker-counters.ts';
+import type { BrokerSettings, ListenerAccess } from '../broker-settings.ts';
+import type { LoginDeps } from '../logins/login-deps.ts';
+import type { ResolvedLogin } from '../logins/login-options.ts';
+import { openLogin } from '../logins/open-login.ts';
+import { tokenKinds } from '../logins/token-login.ts';
+import type { Login } from './admitted.ts';
+import type { Authorizer } from './authorizer-permissions.ts';
+import { ClientGate, type ClientGateDeps } from './client-gate.ts';
+import { openHttpAuthorizer } from './http-authorizer.ts';
+import type { WatchedAcls } from './watched-acls.ts';
 
 /** The input of `openGates`. */
 export interface GatePlan extends Pick<LoginDeps, 'node' | 'onStop'> {
@@ -71,7 +71,7 @@ export async function openGates(
     }
     // The ACL code is imported on demand, because it needs a large library for the regular expressions in ACL files.
     if (aclFile !== undefined) {
-      acls ??= new (await import('./watched-acls.js')).WatchedAcls({ files, findBroker, gates: aclFileByGate });
+      acls ??= new (await import('./watched-acls.ts')).WatchedAcls({ files, findBroker, gates: aclFileByGate });
     }
     const gate = new ClientGate({
       ...shared,

@@ -1,4 +1,4 @@
-import { findTenant, readLoginName, toOwnName } from '../../../base/tenant-names.js';
+import { findTenant, readLoginName, toOwnName } from '../../../base/tenant-names.ts';
 
 /**
  * Implements the broker options `clientIds` and `sharedGroups`, which keep a user from taking over the client id of

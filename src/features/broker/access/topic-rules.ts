@@ -2,9 +2,9 @@
  * Evaluates the ACL of an MQTT client: an ordered list of rules, each of which allows or denies a topic filter. ACL
  * files, JWT claims, HTTP login services and SQL tables are all converted to these rules.
  */
-import { readField } from '../../../base/errors.js';
-import { levelsCover, levelsOverlap, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { BrokerRights } from '../access.js';
+import { readField } from '../../../base/errors.ts';
+import { levelsCover, levelsOverlap, parseFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { BrokerRights } from '../access.ts';
 
 /** Allows or denies the topics of one filter. */
 export interface TopicRule {

@@ -1,7 +1,7 @@
-import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import type { BrokerRights } from '../access.js';
-import type { Broker } from '../broker.js';
-import type { SessionTest } from '../cluster/revoked-sessions.js';
+import type { WatchedFiles } from '../../../io/nodejs/watched-files.ts';
+import type { BrokerRights } from '../access.ts';
+import type { Broker } from '../broker.ts';
+import type { SessionTest } from '../cluster/revoked-sessions.ts';
 import {
   type AclFile,
   aclFileToPermissions,
@@ -9,9 +9,9 @@ import {
   findLostWills,
   readAclFile,
   rulesToString,
-} from './acl-file.js';
-import type { ClientGate } from './client-gate.js';
-import type { ClientNames } from './topic-rules.js';
+} from './acl-file.ts';
+import type { ClientGate } from './client-gate.ts';
+import type { ClientNames } from './topic-rules.ts';
 
 export interface AclDeps {
   readonly files: WatchedFiles;

@@ -1,9 +1,9 @@
-import { ByteWriter } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import type { Layer } from '../../../io/transport/layered-listener.js';
-import { handshakeRotationMs, handshakesReadMax } from '../../../io/transport/throttled-handshakes.js';
-import type { LoginQueue, PendingLogin } from './login-queue.js';
+import { ByteWriter } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import type { Layer } from '../../../io/transport/layered-listener.ts';
+import { handshakeRotationMs, handshakesReadMax } from '../../../io/transport/throttled-handshakes.ts';
+import type { LoginQueue, PendingLogin } from './login-queue.ts';
 
 /**
  * Number of handshakes started per rotation. The TLS layer reads from at most `handshakesReadMax` sockets at a time,

@@ -1,5 +1,5 @@
-import { OverloadQueue } from '../../../base/collections/overload-queue.js';
-import { remoteToSource } from '../../../base/ip-range.js';
+import { OverloadQueue } from '../../../base/collections/overload-queue.ts';
+import { remoteToSource } from '../../../base/ip-range.ts';
 
 /** Number of waiting clients per address that go to `#light`. Further ones from that address go to `#heavy`. */
 const lightClientsPerSourceMax = 4;

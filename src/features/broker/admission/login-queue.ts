@@ -4,12 +4,12 @@
  * is open, and a _permit_ allows one login to run. A login is _overdue_ when it has run for twice the target duration
  * of `LoginLimit`.
  */
-import type { Clock } from '../../../base/clock.js';
-import { standingMs } from '../../../base/collections/overload-queue.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import type { Concern } from '../../../host/node-health.js';
-import { limitMin, LoginLimit } from '../machine/login-limit.js';
-import { ClientQueue } from './client-queue.js';
+import type { Clock } from '../../../base/clock.ts';
+import { standingMs } from '../../../base/collections/overload-queue.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import type { Concern } from '../../../host/node-health.ts';
+import { limitMin, LoginLimit } from '../machine/login-limit.ts';
+import { ClientQueue } from './client-queue.ts';
 
 /** A client whose CONNECT has arrived. Silent connections never enter the queue. */
 export interface PendingLogin {

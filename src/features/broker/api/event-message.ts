@@ -3,20 +3,20 @@
  * QoS, the retain flag and the MQTT 5 properties travel in headers whose names begin with `mqtt-`, and user properties
  * become ordinary headers. A _program_ is application code that uses the bus directly.
  */
-import { isNumberList } from '../../../base/collections/number-list.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import { dataDepthMax } from '../../../base/data.js';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../../base/limits.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { stringify } from '../../../base/plain-json.js';
-import { textToBytes, utf8Length } from '../../../base/text.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import { Message } from '../../../io/mqtt/machine/message.js';
-import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.js';
-import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.js';
-import { traceTopicHeader } from '../../../io/metrics/tracing.js';
-import { isSystemHeader, retainerHeader } from '../../../cluster/access/system-names.js';
+import { isNumberList } from '../../../base/collections/number-list.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import { dataDepthMax } from '../../../base/data.ts';
+import { headersBytesMax, headersMax, waitMaxMs } from '../../../base/limits.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { stringify } from '../../../base/plain-json.ts';
+import { textToBytes, utf8Length } from '../../../base/text.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import { Message } from '../../../io/mqtt/machine/message.ts';
+import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.ts';
+import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.ts';
+import { traceTopicHeader } from '../../../io/metrics/tracing.ts';
+import { isSystemHeader, retainerHeader } from '../../../cluster/access/system-names.ts';
 
 /**
  * The bus group through which exactly one broker receives each message of a program. Messages of MQTT clients are

@@ -1,7 +1,7 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import { Pending } from '../../../base/pending.js';
-import { RateLimit } from '../../../base/time/rate-limit.js';
-import type { BrokerPeers } from './broker-peers.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import { Pending } from '../../../base/pending.ts';
+import { RateLimit } from '../../../base/time/rate-limit.ts';
+import type { BrokerPeers } from './broker-peers.ts';
 
 /**
  * Keeps the cost of connecting clients independent of the number of brokers. Several steps of a connect send a message

@@ -1,14 +1,14 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { SortedPage } from '../../../base/collections/sorted-pages.js';
-import type { SlotResponse, ClientReport, ClientSummary } from '../machine/slot/commands.js';
-import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { BrokerCluster } from './broker-cluster.js';
-import { type RetainedReader, noResponseError } from './retained-reader.js';
-import { responseToCode } from './slot-outbox.js';
-import { readSorted } from './sorted-lists.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { SortedPage } from '../../../base/collections/sorted-pages.ts';
+import type { SlotResponse, ClientReport, ClientSummary } from '../machine/slot/commands.ts';
+import { parseFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { BrokerCluster } from './broker-cluster.ts';
+import { type RetainedReader, noResponseError } from './retained-reader.ts';
+import { responseToCode } from './slot-outbox.ts';
+import { readSorted } from './sorted-lists.ts';
 
 /**
  * Administrative operations on the clients and retained messages of the whole cluster, behind the commands

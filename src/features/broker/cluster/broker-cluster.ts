@@ -1,16 +1,16 @@
-import type { Clock } from '../../../base/clock.js';
-import type { LimitedLog } from '../../../base/limited-log.js';
-import { Pending } from '../../../base/pending.js';
-import type { Random } from '../../../base/random.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import { Ticker } from '../../../base/time/ticker.js';
-import { uncertaintyMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.js';
-import { byHello } from '../../../host/capabilities.js';
-import { lateRetainCapability, settledSessionsCapability } from '../../../host/member-traits.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import { outageMs } from '../../../host/readiness.js';
-import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { LimitedLog } from '../../../base/limited-log.ts';
+import { Pending } from '../../../base/pending.ts';
+import type { Random } from '../../../base/random.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import { Ticker } from '../../../base/time/ticker.ts';
+import { uncertaintyMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.ts';
+import { byHello } from '../../../host/capabilities.ts';
+import { lateRetainCapability, settledSessionsCapability } from '../../../host/member-traits.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import { outageMs } from '../../../host/readiness.ts';
+import type { Message, MessageFields } from '../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
 import {
   type AnnouncedChange,
   type SlotResponse,
@@ -23,32 +23,32 @@ import {
   type PeerReply,
   type PeerRequest,
   type SlotCommand,
-} from '../machine/slot/commands.js';
-import type { JobRecord } from '../machine/slot/records.js';
-import type { SlotHost } from '../machine/slot/slot-host.js';
-import { SlotRoutes } from '../machine/slot/slot-routes.js';
-import { bytesToMessage, messageToBytes } from '../machine/slot/stored-message.js';
-import type { Placement } from '../../../state/placement/api.js';
-import type { BrokerCounters } from '../broker-counters.js';
-import type { ClientReports } from '../client-reports.js';
-import type { ResolvedBrokerLimits } from '../options.js';
-import { BroadcastBatches } from './broadcast-batches.js';
-import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
-import { type Effect, EffectWaits } from './effect-waits.js';
-import { HeldTopics } from './held-topics.js';
-import { MissingNodes } from './missing-nodes.js';
-import { NodeNotices } from './node-notices.js';
-import { OfflineEvents, offlineMsMax } from './offline-events.js';
-import type { OtherNodes } from './other-nodes.js';
-import { StoredSubscribers } from './stored-subscribers.js';
-import { OwnedSlots } from './owned-slots.js';
-import { RejoinWait } from './rejoin-wait.js';
-import { RetainedAnnouncer } from './retained-announcer.js';
-import { RetainedIndex } from './retained-index.js';
-import { RetainedWrites } from './retained-writes.js';
-import { RevokedSessions } from './revoked-sessions.js';
-import type { SessionReplication } from './session-replication.js';
-import { SlotOutbox } from './slot-outbox.js';
+} from '../machine/slot/commands.ts';
+import type { JobRecord } from '../machine/slot/records.ts';
+import type { SlotHost } from '../machine/slot/slot-host.ts';
+import { SlotRoutes } from '../machine/slot/slot-routes.ts';
+import { bytesToMessage, messageToBytes } from '../machine/slot/stored-message.ts';
+import type { Placement } from '../../../state/placement/api.ts';
+import type { BrokerCounters } from '../broker-counters.ts';
+import type { ClientReports } from '../client-reports.ts';
+import type { ResolvedBrokerLimits } from '../options.ts';
+import { BroadcastBatches } from './broadcast-batches.ts';
+import { type BrokerLinks, BrokerPeers } from './broker-peers.ts';
+import { type Effect, EffectWaits } from './effect-waits.ts';
+import { HeldTopics } from './held-topics.ts';
+import { MissingNodes } from './missing-nodes.ts';
+import { NodeNotices } from './node-notices.ts';
+import { OfflineEvents, offlineMsMax } from './offline-events.ts';
+import type { OtherNodes } from './other-nodes.ts';
+import { StoredSubscribers } from './stored-subscribers.ts';
+import { OwnedSlots } from './owned-slots.ts';
+import { RejoinWait } from './rejoin-wait.ts';
+import { RetainedAnnouncer } from './retained-announcer.ts';
+import { RetainedIndex } from './retained-index.ts';
+import { RetainedWrites } from './retained-writes.ts';
+import { RevokedSessions } from './revoked-sessions.ts';
+import type { SessionReplication } from './session-replication.ts';
+import { SlotOutbox } from './slot-outbox.ts';
 
 export interface BrokerClusterDeps {
   readonly users: SlotHost['quotaAccounting'];

@@ -1,12 +1,12 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { type Live, LiveList } from '../../../base/collections/live-list.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { Command, Notice, PeerReply, PeerRequest } from '../machine/slot/commands.js';
-import { decode, encode } from '../machine/slot/layout.js';
-import { replyLayout, requestLayout } from '../machine/slot/peer-wire.js';
-import { ignoringSink } from '../../../cluster/link/machine/ignoring-sink.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { type Live, LiveList } from '../../../base/collections/live-list.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { Command, Notice, PeerReply, PeerRequest } from '../machine/slot/commands.ts';
+import { decode, encode } from '../machine/slot/layout.ts';
+import { replyLayout, requestLayout } from '../machine/slot/peer-wire.ts';
+import { ignoringSink } from '../../../cluster/link/machine/ignoring-sink.ts';
 import {
   type IncomingStream,
   type Links,
@@ -14,7 +14,7 @@ import {
   streamErrorCodes,
   type StreamFault,
   type StreamSink,
-} from '../../../cluster/link/api.js';
+} from '../../../cluster/link/api.ts';
 
 /** The subset of `Links` that a broker uses. */
 export type BrokerLinks = Pick<Links, 'self' | 'findLink' | 'links' | 'listen' | 'serve'>;

@@ -1,11 +1,11 @@
-import type { EventBus } from '../../../cluster/bus/event-bus.js';
-import { after, type Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { findRecipient } from '../../../io/mqtt/machine/topic-filter.js';
-import { findBusTopic, mqttPatterns } from '../../../io/mqtt/machine/topic-map.js';
-import type { ClientReports } from '../client-reports.js';
-import type { SlotRoutes } from '../machine/slot/slot-routes.js';
+import type { EventBus } from '../../../cluster/bus/event-bus.ts';
+import { after, type Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { findRecipient } from '../../../io/mqtt/machine/topic-filter.ts';
+import { findBusTopic, mqttPatterns } from '../../../io/mqtt/machine/topic-map.ts';
+import type { ClientReports } from '../client-reports.ts';
+import type { SlotRoutes } from '../machine/slot/slot-routes.ts';
 
 export interface DirectTopicsDeps {
   readonly bus: Pick<EventBus, 'explain'>;

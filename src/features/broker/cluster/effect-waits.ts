@@ -1,8 +1,8 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { BrokerPeers } from './broker-peers.js';
-import { responseToCode } from './slot-outbox.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { BrokerPeers } from './broker-peers.ts';
+import { responseToCode } from './slot-outbox.ts';
 
 /**
  * Work that the slot of a client id finishes after it has responded to a command. The slot is the partition of the

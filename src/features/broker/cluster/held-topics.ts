@@ -1,12 +1,12 @@
-import type { QueueState } from '../../../cluster/access/usage.js';
-import type { Clock } from '../../../base/clock.js';
-import { findTenant, isTenantMqttTopic, mqttRootOf } from '../../../base/tenant-names.js';
-import { findRecipient, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import { isLossless, type SessionLimits } from '../machine/session.js';
-import type { BrokerSlot } from '../machine/slot/broker-slot.js';
-import type { HeldRequest } from '../machine/slot/commands.js';
-import type { SlotHost } from '../machine/slot/slot-host.js';
-import type { BrokerPeers } from './broker-peers.js';
+import type { QueueState } from '../../../cluster/access/usage.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { findTenant, isTenantMqttTopic, mqttRootOf } from '../../../base/tenant-names.ts';
+import { findRecipient, matchesFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import { isLossless, type SessionLimits } from '../machine/session.ts';
+import type { BrokerSlot } from '../machine/slot/broker-slot.ts';
+import type { HeldRequest } from '../machine/slot/commands.ts';
+import type { SlotHost } from '../machine/slot/slot-host.ts';
+import type { BrokerPeers } from './broker-peers.ts';
 
 /**
  * The backpressure that one broker announces. It has two independent parts:

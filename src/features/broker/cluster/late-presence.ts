@@ -1,9 +1,9 @@
-import { sameBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { bytesToMessage } from '../machine/slot/stored-message.js';
-import type { BrokerCluster } from './broker-cluster.js';
-import { offlineMsMax } from './offline-events.js';
+import { sameBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { bytesToMessage } from '../machine/slot/stored-message.ts';
+import type { BrokerCluster } from './broker-cluster.ts';
+import { offlineMsMax } from './offline-events.ts';
 
 type Presence = Pick<Message, 'topic' | 'publisher' | 'payload'>;
 

@@ -1,13 +1,13 @@
-import type { Clock } from '../../../base/clock.js';
-import type { LimitedLog } from '../../../base/limited-log.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Concern, NodeHealth } from '../../../host/node-health.js';
-import type { PlacedRole } from '../../../state/placement/api.js';
-import { type Absence, gapMsMax, mergedMs, type SlotGaps, unknownSeeds } from '../machine/slot/slot-gaps.js';
-import type { ResolvedBrokerLimits } from '../options.js';
-import type { BrokerPeers } from './broker-peers.js';
-import type { OtherNodes } from './other-nodes.js';
-import type { SessionReplication } from './session-replication.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { LimitedLog } from '../../../base/limited-log.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Concern, NodeHealth } from '../../../host/node-health.ts';
+import type { PlacedRole } from '../../../state/placement/api.ts';
+import { type Absence, gapMsMax, mergedMs, type SlotGaps, unknownSeeds } from '../machine/slot/slot-gaps.ts';
+import type { ResolvedBrokerLimits } from '../options.ts';
+import type { BrokerPeers } from './broker-peers.ts';
+import type { OtherNodes } from './other-nodes.ts';
+import type { SessionReplication } from './session-replication.ts';
 
 export interface MissingNodesDeps {
   readonly clock: Clock;

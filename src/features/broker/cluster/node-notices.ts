@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import type { DirectNotice, Notice, NoticesRequest, SlotRoute } from '../machine/slot/commands.js';
-import type { Serial } from '../machine/slot/records.js';
-import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { DirectNotice, Notice, NoticesRequest, SlotRoute } from '../machine/slot/commands.ts';
+import type { Serial } from '../machine/slot/records.ts';
+import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.ts';
 
 export interface NodeNoticesDeps {
   readonly clock: Clock;

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { nextTurn } from '../../../base/time/waiting.js';
-import type { BrokerPeers } from './broker-peers.js';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { nextTurn } from '../../../base/time/waiting.ts';
+import type { BrokerPeers } from './broker-peers.ts';
 
 /**
  * Orders a client's `offline` event on the bus before its next `online` event, so that subscribers do not end up seeing

@@ -1,9 +1,9 @@
-import type { Unlisten } from '../../../base/listeners.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { countNamedNodes } from '../../../host/named-nodes.js';
-import { watchLostNodes } from '../../../state/registry/api/lost-nodes.js';
-import { registry } from '../../../state/registry/feature.js';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { countNamedNodes } from '../../../host/named-nodes.ts';
+import { watchLostNodes } from '../../../state/registry/api/lost-nodes.ts';
+import { registry } from '../../../state/registry/feature.ts';
 
 /**
  * What a broker's node knows about absent nodes. The broker uses it to decide whether MQTT sessions may still be stored

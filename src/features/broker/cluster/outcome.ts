@@ -1,4 +1,4 @@
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
 
 /**
  * The reason code for the acknowledgement of a message, or a promise of it that never rejects. `codes.busy` means that

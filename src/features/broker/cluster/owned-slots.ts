@@ -9,37 +9,37 @@
  * The _route_ of a slot lists the filters that it needs messages for. A slot has a _gap_ while nodes with some of its
  * records are absent, and a _sweep_ removes its expired messages.
  */
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { expectedAtStop } from '../../../base/expected-at-stop.js';
-import { isTransient } from '../../../base/failures.js';
-import type { LimitedLog } from '../../../base/limited-log.js';
-import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import { applyCommands, needsRoute } from '../machine/slot/apply-commands.js';
-import { BrokerSlot } from '../machine/slot/broker-slot.js';
-import type { CommandsRequest, ListRequest, Matches, PeerReply, SlotRoute } from '../machine/slot/commands.js';
-import { slotFormat } from '../machine/slot/layout.js';
-import { type JobRecord, keyPrefixes, mergeRecords } from '../machine/slot/records.js';
-import type { SlotGaps } from '../machine/slot/slot-gaps.js';
-import type { RetainedKey, SlotHost } from '../machine/slot/slot-host.js';
-import { changesToWrites, findEndedClient, findQos2Sender, type SlotEffects } from '../machine/slot/slot-journal.js';
-import { readSlots } from '../machine/slot/slot-lists.js';
-import { loadStepsPerSlice } from '../machine/slot/slot-records.js';
-import type { PlacedRole, Placement } from '../../../state/placement/api.js';
-import type { BrokerCounters } from '../broker-counters.js';
-import type { ResolvedBrokerLimits } from '../options.js';
-import type { BroadcastBatches } from './broadcast-batches.js';
-import { type Effect, waitMsMax } from './effect-waits.js';
-import type { MissingNodes } from './missing-nodes.js';
-import type { NodeNotices } from './node-notices.js';
-import { type OfflineEvents, offlineMsMax } from './offline-events.js';
-import type { RevokedSessions } from './revoked-sessions.js';
-import { type ServedPart, serveInParts } from './serve-in-parts.js';
-import type { SessionReplication } from './session-replication.js';
-import { slotsToBits } from './slot-bits.js';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { expectedAtStop } from '../../../base/expected-at-stop.ts';
+import { isTransient } from '../../../base/failures.ts';
+import type { LimitedLog } from '../../../base/limited-log.ts';
+import { type Sliced, SliceQueue } from '../../../base/time/slices.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import { applyCommands, needsRoute } from '../machine/slot/apply-commands.ts';
+import { BrokerSlot } from '../machine/slot/broker-slot.ts';
+import type { CommandsRequest, ListRequest, Matches, PeerReply, SlotRoute } from '../machine/slot/commands.ts';
+import { slotFormat } from '../machine/slot/layout.ts';
+import { type JobRecord, keyPrefixes, mergeRecords } from '../machine/slot/records.ts';
+import type { SlotGaps } from '../machine/slot/slot-gaps.ts';
+import type { RetainedKey, SlotHost } from '../machine/slot/slot-host.ts';
+import { changesToWrites, findEndedClient, findQos2Sender, type SlotEffects } from '../machine/slot/slot-journal.ts';
+import { readSlots } from '../machine/slot/slot-lists.ts';
+import { loadStepsPerSlice } from '../machine/slot/slot-records.ts';
+import type { PlacedRole, Placement } from '../../../state/placement/api.ts';
+import type { BrokerCounters } from '../broker-counters.ts';
+import type { ResolvedBrokerLimits } from '../options.ts';
+import type { BroadcastBatches } from './broadcast-batches.ts';
+import { type Effect, waitMsMax } from './effect-waits.ts';
+import type { MissingNodes } from './missing-nodes.ts';
+import type { NodeNotices } from './node-notices.ts';
+import { type OfflineEvents, offlineMsMax } from './offline-events.ts';
+import type { RevokedSessions } from './revoked-sessions.ts';
+import { type ServedPart, serveInParts } from './serve-in-parts.ts';
+import type { SessionReplication } from './session-replication.ts';
+import { slotsToBits } from './slot-bits.ts';
 
 export interface OwnedSlotsDeps {
   readonly clock: Clock;

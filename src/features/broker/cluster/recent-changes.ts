@@ -1,6 +1,6 @@
-import { hashBytes } from '../../../base/hash.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import type { Qos } from '../../../io/mqtt/machine/packets.js';
+import { hashBytes } from '../../../base/hash.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import type { Qos } from '../../../io/mqtt/machine/packets.ts';
 
 /** A message with the retain flag, without its payload. */
 export interface RetainedChange {

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../base/clock.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { endsInTime, sleep } from '../../../base/time/waiting.js';
-import type { Link, LinkEvent } from '../../../cluster/link/api.js';
-import type { BrokerLinks, BrokerPeers } from './broker-peers.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { endsInTime, sleep } from '../../../base/time/waiting.ts';
+import type { Link, LinkEvent } from '../../../cluster/link/api.ts';
+import type { BrokerLinks, BrokerPeers } from './broker-peers.ts';
 
 /**
  * Delays new MQTT connections while this node rejoins the cluster after a pause or a partition. Its links return one by

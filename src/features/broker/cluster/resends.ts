@@ -1,13 +1,13 @@
-import type { Clock, MonotonicMs } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { hashBytes, hashText } from '../../../base/hash.js';
-import type { Backoff } from '../../../base/time/backoff.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { ResolvedBrokerLimits } from '../options.js';
-import type { Outcome } from './outcome.js';
+import type { Clock, MonotonicMs } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { hashBytes, hashText } from '../../../base/hash.ts';
+import type { Backoff } from '../../../base/time/backoff.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { ResolvedBrokerLimits } from '../options.ts';
+import type { Outcome } from './outcome.ts';
 
 /**
  * Decides for how long a failed MQTT message is resent. With the broker option `confirm: handled`, a message is

@@ -1,14 +1,14 @@
-import type { Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { LimitedLog } from '../../../base/limited-log.js';
-import { Listeners, type Unlisten } from '../../../base/listeners.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import type { Link, LinkEvent } from '../../../cluster/link/api.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { BrokerLinks, BrokerPeers } from './broker-peers.js';
-import { RecentChanges } from './recent-changes.js';
-import { responseToCode } from './slot-outbox.js';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { LimitedLog } from '../../../base/limited-log.ts';
+import { Listeners, type Unlisten } from '../../../base/listeners.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import type { Link, LinkEvent } from '../../../cluster/link/api.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { BrokerLinks, BrokerPeers } from './broker-peers.ts';
+import { RecentChanges } from './recent-changes.ts';
+import { responseToCode } from './slot-outbox.ts';
 
 interface RetainedAnnouncerDeps {
   readonly clock: Clock;

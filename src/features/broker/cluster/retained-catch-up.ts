@@ -1,20 +1,20 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import { errorText } from '../../../base/errors.js';
-import { hashBytes } from '../../../base/hash.js';
-import { Listeners } from '../../../base/listeners.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import { Message } from '../../../io/mqtt/machine/message.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { BusRoutes } from '../bus-routes.js';
-import type { ClientReports } from '../client-reports.js';
-import type { ClientSession } from '../machine/session.js';
-import type { AnnouncedChange } from '../machine/slot/commands.js';
-import { mergedMs } from '../machine/slot/slot-gaps.js';
-import type { BrokerCluster } from './broker-cluster.js';
-import { RecentChanges, type RetainedChange } from './recent-changes.js';
-import type { RetainedReader } from './retained-reader.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { errorText } from '../../../base/errors.ts';
+import { hashBytes } from '../../../base/hash.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import { Message } from '../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { BusRoutes } from '../bus-routes.ts';
+import type { ClientReports } from '../client-reports.ts';
+import type { ClientSession } from '../machine/session.ts';
+import type { AnnouncedChange } from '../machine/slot/commands.ts';
+import { mergedMs } from '../machine/slot/slot-gaps.ts';
+import type { BrokerCluster } from './broker-cluster.ts';
+import { RecentChanges, type RetainedChange } from './recent-changes.ts';
+import type { RetainedReader } from './retained-reader.ts';
 
 interface RetainedCatchUpDeps {
   readonly clock: Clock;

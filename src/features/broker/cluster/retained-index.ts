@@ -1,11 +1,11 @@
-import type { Clock } from '../../../base/clock.js';
-import { SortedRecords } from '../../../base/collections/sorted-records.js';
-import { countSteps, type Sliced, SliceQueue } from '../../../base/time/slices.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
-import { levelsCover } from '../../../io/mqtt/machine/topic-filter.js';
-import { keyPrefixes } from '../machine/slot/records.js';
-import type { RetainedKey } from '../machine/slot/slot-host.js';
-import { filterToPrefix } from '../machine/slot/slot-retained.js';
+import type { Clock } from '../../../base/clock.ts';
+import { SortedRecords } from '../../../base/collections/sorted-records.ts';
+import { countSteps, type Sliced, SliceQueue } from '../../../base/time/slices.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
+import { levelsCover } from '../../../io/mqtt/machine/topic-filter.ts';
+import { keyPrefixes } from '../machine/slot/records.ts';
+import type { RetainedKey } from '../machine/slot/slot-host.ts';
+import { filterToPrefix } from '../machine/slot/slot-retained.ts';
 
 /**
  * Finds the _slots_ of this node that have a retained message for a filter. A slot is a partition of the cluster's

@@ -1,12 +1,12 @@
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import type { SlotResponse } from '../machine/slot/commands.js';
-import { bridgeStateFilter } from '../../../cluster/access/system-names.js';
-import { filtersOverlap, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { BrokerCluster } from './broker-cluster.js';
-import { RetainedSearch } from './retained-search.js';
-import { readSorted } from './sorted-lists.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import type { SlotResponse } from '../machine/slot/commands.ts';
+import { bridgeStateFilter } from '../../../cluster/access/system-names.ts';
+import { filtersOverlap, matchesFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { BrokerCluster } from './broker-cluster.ts';
+import { RetainedSearch } from './retained-search.ts';
+import { readSorted } from './sorted-lists.ts';
 
 /** The value of `#replacedCount` and the time at the start of a read. */
 interface ReadStart {

@@ -1,9 +1,9 @@
-import type { Clock } from '../../../base/clock.js';
-import { nextTurn } from '../../../base/time/waiting.js';
-import type { Matches, SlotResponse } from '../machine/slot/commands.js';
-import type { BrokerCluster } from './broker-cluster.js';
-import { quietMs } from './retained-writes.js';
-import { findMissingSlots } from './slot-bits.js';
+import type { Clock } from '../../../base/clock.ts';
+import { nextTurn } from '../../../base/time/waiting.ts';
+import type { Matches, SlotResponse } from '../machine/slot/commands.ts';
+import type { BrokerCluster } from './broker-cluster.ts';
+import { quietMs } from './retained-writes.ts';
+import { findMissingSlots } from './slot-bits.ts';
 
 /** The slots that a new subscription must look at. */
 export interface SearchResult {

@@ -1,9 +1,9 @@
-import type { Clock } from '../../../base/clock.js';
-import { endsInTime, nextTurn } from '../../../base/time/waiting.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { type SlotResponse, done, type PeerReply, type PeerRequest } from '../machine/slot/commands.js';
-import type { BrokerPeers } from './broker-peers.js';
-import { responseToCode } from './slot-outbox.js';
+import type { Clock } from '../../../base/clock.ts';
+import { endsInTime, nextTurn } from '../../../base/time/waiting.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import { type SlotResponse, done, type PeerReply, type PeerRequest } from '../machine/slot/commands.ts';
+import type { BrokerPeers } from './broker-peers.ts';
+import { responseToCode } from './slot-outbox.ts';
 
 type WritesRequest = Extract<PeerRequest, { kind: 'retained' | 'allRetained' }>;
 

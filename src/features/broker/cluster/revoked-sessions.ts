@@ -1,11 +1,11 @@
-import type { Subjects } from '../../../cluster/access/grants.js';
-import type { LateChange, Revocation, SessionRights } from '../../../cluster/access/revocations.js';
-import type { Clock } from '../../../base/clock.js';
-import { settleMs } from '../../../base/limits.js';
-import type { BrokerSlot } from '../machine/slot/broker-slot.js';
-import type { SlotClients } from '../machine/slot/slot-clients.js';
-import type { SlotClient } from '../machine/slot/slot-queues.js';
-import { bytesToMessage } from '../machine/slot/stored-message.js';
+import type { Subjects } from '../../../cluster/access/grants.ts';
+import type { LateChange, Revocation, SessionRights } from '../../../cluster/access/revocations.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { settleMs } from '../../../base/limits.ts';
+import type { BrokerSlot } from '../machine/slot/broker-slot.ts';
+import type { SlotClients } from '../machine/slot/slot-clients.ts';
+import type { SlotClient } from '../machine/slot/slot-queues.ts';
+import { bytesToMessage } from '../machine/slot/stored-message.ts';
 
 /** The data of a session that a revocation test can inspect. */
 export interface SessionInfo {

@@ -3,7 +3,7 @@
  * _slots_, which are the partitions of the MQTT sessions that this node owns. `OwnedSlots` applies them in _parts_, one
  * per turn of the event loop. The reply confirms only the slots that have stored every part.
  */
-import type { SlotResponse, CommandsRequest, PeerReply } from '../machine/slot/commands.js';
+import type { SlotResponse, CommandsRequest, PeerReply } from '../machine/slot/commands.ts';
 
 /** The result of applying as many commands of a request as fit into one turn of the event loop. */
 export interface ServedPart<Slot> {

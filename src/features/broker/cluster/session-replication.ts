@@ -1,5 +1,5 @@
-import type { ReplicationFactor } from '../../../host/replication-factor.js';
-import type { ResolvedBrokerLimits } from '../options.js';
+import type { ReplicationFactor } from '../../../host/replication-factor.ts';
+import type { ResolvedBrokerLimits } from '../options.ts';
 
 /** How the cluster replicates sessions and retained messages. */
 export interface SessionReplication {

@@ -1,15 +1,15 @@
-import type { Random } from '../../../base/random.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { memberTerms, type MemberView, type SharedGroup, type SharedStrategy } from '../machine/shared-group.js';
-import type { SharedMember } from '../machine/slot/commands.js';
-import type { Serial } from '../machine/slot/records.js';
-import { serialToText } from '../machine/slot/slot-journal.js';
-import type { BrokerSessions } from '../broker-sessions.js';
-import type { ClientReports } from '../client-reports.js';
-import type { BrokerCluster } from './broker-cluster.js';
-import type { Outcome } from './outcome.js';
-import { responseToCode } from './slot-outbox.js';
+import type { Random } from '../../../base/random.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import { memberTerms, type MemberView, type SharedGroup, type SharedStrategy } from '../machine/shared-group.ts';
+import type { SharedMember } from '../machine/slot/commands.ts';
+import type { Serial } from '../machine/slot/records.ts';
+import { serialToText } from '../machine/slot/slot-journal.ts';
+import type { BrokerSessions } from '../broker-sessions.ts';
+import type { ClientReports } from '../client-reports.ts';
+import type { BrokerCluster } from './broker-cluster.ts';
+import type { Outcome } from './outcome.ts';
+import { responseToCode } from './slot-outbox.ts';
 
 export interface SharedRoutesDeps {
   readonly cluster: BrokerCluster;

@@ -3,11 +3,11 @@
  * changes them only by sending _commands_, such as `subscribe` or `publish`, and all of those go through this outbox. A
  * slot _confirms_ a command once its changes are stored.
  */
-import { must } from '../../../base/assert.js';
-import { after, type Clock } from '../../../base/clock.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { type SlotResponse, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
-import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.js';
+import { must } from '../../../base/assert.ts';
+import { after, type Clock } from '../../../base/clock.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import { type SlotResponse, type Command, done, type NumberedCommand } from '../machine/slot/commands.ts';
+import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.ts';
 
 export interface SlotOutboxDeps {
   readonly clock: Clock;

@@ -1,6 +1,6 @@
-import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.js';
-import type { SlotResponse, ListRequest } from '../machine/slot/commands.js';
-import type { BrokerCluster } from './broker-cluster.js';
+import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.ts';
+import type { SlotResponse, ListRequest } from '../machine/slot/commands.ts';
+import type { BrokerCluster } from './broker-cluster.ts';
 
 /**
  * A list for operators, of either all MQTT sessions or the retained messages of a filter. Its items are spread by hash

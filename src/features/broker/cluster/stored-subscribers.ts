@@ -1,8 +1,8 @@
-import type { Clock } from '../../../base/clock.js';
-import { countSteps, type Sliced, SliceQueue } from '../../../base/time/slices.js';
-import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
-import type { Session, Subscription } from '../machine/session.js';
-import type { MatchingSession, StoredSubscriber } from '../machine/slot/slot-host.js';
+import type { Clock } from '../../../base/clock.ts';
+import { countSteps, type Sliced, SliceQueue } from '../../../base/time/slices.ts';
+import { FilterTree } from '../../../io/mqtt/machine/filter-tree.ts';
+import type { Session, Subscription } from '../machine/session.ts';
+import type { MatchingSession, StoredSubscriber } from '../machine/slot/slot-host.ts';
 
 const deletesPerSlice = 500;
 const cachedTopicsMax = 10_000;

@@ -1,10 +1,10 @@
 /** Formats the terminal output of the commands `scalebus client` and `scalebus retained`. */
-import { timeToText } from '../../../base/date-text.js';
-import { toJson } from '../../../base/plain-json.js';
-import { bytesToText } from '../../../base/text.js';
-import type { DenyRule } from '../access/deny-list.js';
-import type { RebalanceReport, ShownClient, ShownReport, ShownRetained } from '../admin-rows.js';
-import { escapeControls } from '../../../base/log-text.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { bytesToText } from '../../../base/text.ts';
+import type { DenyRule } from '../access/deny-list.ts';
+import type { RebalanceReport, ShownClient, ShownReport, ShownRetained } from '../admin-rows.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 
 const shownBytesMax = 80;
 

@@ -1,7 +1,7 @@
-import type { Logger } from '../../../base/logger.js';
-import type { DeviceProtocol } from '../../devices/api/device.js';
-import type { BrokerDevices } from './device-view.js';
-import { RetainedReplay } from './retained-replay.js';
+import type { Logger } from '../../../base/logger.ts';
+import type { DeviceProtocol } from '../../devices/api/device.ts';
+import type { BrokerDevices } from './device-view.ts';
+import { RetainedReplay } from './retained-replay.ts';
 
 /**
  * Creates what all clients of a broker share to reach the device gateway, which turns their messages into device events

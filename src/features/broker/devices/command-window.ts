@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../base/errors.js';
+import { ClusterError } from '../../../base/errors.ts';
 
 interface Command {
   /** Identifies the command for `withdraw`. */

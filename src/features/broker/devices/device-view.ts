@@ -6,15 +6,15 @@
  * commands of a device _takes it over_ from the client that had it before. But a filter such as `boiler/b1/#` is also
  * used by dashboards, so such a client counts as a _watcher_ until it publishes as that device.
  */
-import { SmallMap } from '../../../base/collections/small-map.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { headersBytesMax, headersMax } from '../../../base/limits.js';
-import { Delivery } from '../machine/delivery.js';
-import { Message, type MessageFields } from '../../../io/mqtt/machine/message.js';
-import type { Qos } from '../../../io/mqtt/machine/packets.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { packetIdMax, type SessionLink } from '../machine/session.js';
-import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import { SmallMap } from '../../../base/collections/small-map.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { headersBytesMax, headersMax } from '../../../base/limits.ts';
+import { Delivery } from '../machine/delivery.ts';
+import { Message, type MessageFields } from '../../../io/mqtt/machine/message.ts';
+import type { Qos } from '../../../io/mqtt/machine/packets.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import { packetIdMax, type SessionLink } from '../machine/session.ts';
+import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.ts';
 import type {
   DisconnectReason,
   CloseReason,
@@ -25,22 +25,22 @@ import type {
   MessageOutcome,
   RetainedWish,
   TransportMessage,
-} from '../../devices/api/device.js';
-import { movingMessage } from '../../devices/api/machine/reconnect-grace.js';
-import { isResponseFilter } from '../../devices/api/response-filter.js';
-import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
-import type { Holding } from '../../../cluster/access/usage.js';
-import type { Principal } from '../../../cluster/access/principal.js';
-import { copierIdPrefix, isSystemMqttTopic } from '../../../cluster/access/system-names.js';
-import type { TopicOwners } from '../../../cluster/access/topic-owners.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import type { LoginPass } from '../../devices/api/login-pass.js';
-import { findPass } from '../access/admitted.js';
-import { toPublisher } from '../api/event-message.js';
-import type { ClientReports } from '../client-reports.js';
-import { type CommandWindowOptions, commandTooLarge, CommandWindow } from './command-window.js';
-import type { ReadRetained, RetainedReplay } from './retained-replay.js';
-import { mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
+} from '../../devices/api/device.ts';
+import { movingMessage } from '../../devices/api/machine/reconnect-grace.ts';
+import { isResponseFilter } from '../../devices/api/response-filter.ts';
+import { findEntryCost } from '../../../cluster/access/machine/quotas.ts';
+import type { Holding } from '../../../cluster/access/usage.ts';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import { copierIdPrefix, isSystemMqttTopic } from '../../../cluster/access/system-names.ts';
+import type { TopicOwners } from '../../../cluster/access/topic-owners.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import type { LoginPass } from '../../devices/api/login-pass.ts';
+import { findPass } from '../access/admitted.ts';
+import { toPublisher } from '../api/event-message.ts';
+import type { ClientReports } from '../client-reports.ts';
+import { type CommandWindowOptions, commandTooLarge, CommandWindow } from './command-window.ts';
+import type { ReadRetained, RetainedReplay } from './retained-replay.ts';
+import { mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
 
 /** The device gateway, as the listeners of a broker use it. */
 export interface BrokerDevices {

@@ -1,5 +1,5 @@
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import type { RetainedWish } from '../../devices/api/device.js';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import type { RetainedWish } from '../../devices/api/device.ts';
 
 /** Reads the retained messages of a filter, in pages. */
 export type ReadRetained = (filter: string) => AsyncIterable<Iterable<Message>>;

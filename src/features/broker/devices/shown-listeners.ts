@@ -2,15 +2,15 @@
  * Describes the MQTT listeners of a node to operators who want to connect a device: the address of each one, and which
  * credentials a device needs there.
  */
-import { type Address, findAddress } from '../../../base/address.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { clientCertificates } from '../../../io/tls/tls-options.js';
-import { type ListenerLogin, showDeviceListener } from '../../devices/api/device-listeners.js';
-import type { Authenticate } from '../../devices/api/device.js';
-import { isHook } from '../../devices/api/directory.js';
-import type { BrokerListener, BrokerSettings } from '../broker-settings.js';
-import type { ResolvedLogin } from '../logins/login-options.js';
+import { type Address, findAddress } from '../../../base/address.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { clientCertificates } from '../../../io/tls/tls-options.ts';
+import { type ListenerLogin, showDeviceListener } from '../../devices/api/device-listeners.ts';
+import type { Authenticate } from '../../devices/api/device.ts';
+import { isHook } from '../../devices/api/directory.ts';
+import type { BrokerListener, BrokerSettings } from '../broker-settings.ts';
+import type { ResolvedLogin } from '../logins/login-options.ts';
 
 /**
  * Returns the kind of credentials that a device needs for a login method: `none`, its name and password (`device`), an

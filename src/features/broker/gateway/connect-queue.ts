@@ -1,7 +1,7 @@
-import { type CancelTimer, type Clock, toMonotonicMs } from '../../../base/clock.js';
-import { OverloadQueue } from '../../../base/collections/overload-queue.js';
-import type { Connection } from '../../../io/transport/connections.js';
-import { whenOverdue } from '../../../base/time/when-overdue.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../../../base/clock.ts';
+import { OverloadQueue } from '../../../base/collections/overload-queue.ts';
+import type { Connection } from '../../../io/transport/connections.ts';
+import { whenOverdue } from '../../../base/time/when-overdue.ts';
 
 /**
  * New connections of an MQTT listener that wait because too many others are in their CONNECT phase. Nothing is read

@@ -3,17 +3,17 @@
  * It reuses the broker's code for negotiating a connection and for sending commands. This file has the fixed settings
  * for that code, and the gateway's own rules for CONNECT and CONNACK.
  */
-import { must } from '../../../base/assert.js';
-import type { ConnectPacket, WillFields } from '../../../io/mqtt/machine/packets.js';
-import type { ConnectResult } from '../../../io/mqtt/machine/read-connect.js';
-import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
-import type { TransportMessage } from '../../devices/api/device.js';
-import { type ClientTerms, connackProperties, type TermLimits } from '../client-terms.js';
-import type { CommandWindowOptions } from '../devices/command-window.js';
-import { withoutUserProperties } from '../compact-connect.js';
-import type { ResolvedMqttOptions } from './mqtt-options.js';
-import { isCleanString, isPublishTopic, propertiesToHeaders } from './mqtt-packets.js';
-import type { MqttReason } from './mqtt-reasons.js';
+import { must } from '../../../base/assert.ts';
+import type { ConnectPacket, WillFields } from '../../../io/mqtt/machine/packets.ts';
+import type { ConnectResult } from '../../../io/mqtt/machine/read-connect.ts';
+import { writeConnack } from '../../../io/mqtt/machine/write-packet.ts';
+import type { TransportMessage } from '../../devices/api/device.ts';
+import { type ClientTerms, connackProperties, type TermLimits } from '../client-terms.ts';
+import type { CommandWindowOptions } from '../devices/command-window.ts';
+import { withoutUserProperties } from '../compact-connect.ts';
+import type { ResolvedMqttOptions } from './mqtt-options.ts';
+import { isCleanString, isPublishTopic, propertiesToHeaders } from './mqtt-packets.ts';
+import type { MqttReason } from './mqtt-reasons.ts';
 
 /** The settings with which a gateway uses parts of the broker. */
 export interface GatewayPreset {

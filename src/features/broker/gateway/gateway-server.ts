@@ -1,23 +1,23 @@
-import type { Address } from '../../../base/address.js';
-import type { Random } from '../../../base/random.js';
-import { type MqttLevel, noProperties } from '../../../io/mqtt/machine/packets.js';
-import { readConnect } from '../../../io/mqtt/machine/read-connect.js';
-import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
-import type { Admission, Authenticate, DeviceClient, DeviceRef, NetworkComponent } from '../../devices/api/device.js';
-import { findTerms } from '../client-terms.js';
+import type { Address } from '../../../base/address.ts';
+import type { Random } from '../../../base/random.ts';
+import { type MqttLevel, noProperties } from '../../../io/mqtt/machine/packets.ts';
+import { readConnect } from '../../../io/mqtt/machine/read-connect.ts';
+import { writeConnack } from '../../../io/mqtt/machine/write-packet.ts';
+import type { Admission, Authenticate, DeviceClient, DeviceRef, NetworkComponent } from '../../devices/api/device.ts';
+import { findTerms } from '../client-terms.ts';
 import {
   createGatewayPreset,
   type DeviceConnect,
   type GatewayPreset,
   validateConnect,
   writeSuccessConnack,
-} from './gateway-preset.js';
-import { MqttClient } from './mqtt-client.js';
-import type { MqttCounters } from './mqtt-counters.js';
-import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
-import { type MqttReason, reasonCodes, refuseClient } from './mqtt-reasons.js';
-import { type MqttDeps, MqttServer } from './mqtt-server.js';
-import type { PacketPort } from './packet-port.js';
+} from './gateway-preset.ts';
+import { MqttClient } from './mqtt-client.ts';
+import type { MqttCounters } from './mqtt-counters.ts';
+import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.ts';
+import { type MqttReason, reasonCodes, refuseClient } from './mqtt-reasons.ts';
+import { type MqttDeps, MqttServer } from './mqtt-server.ts';
+import type { PacketPort } from './packet-port.ts';
 
 interface GatewayDeps extends MqttDeps {
   /** Generates ids for clients that connect without one. */

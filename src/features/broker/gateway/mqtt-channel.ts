@@ -1,12 +1,12 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import type { ConnectionHandlers, InnerConnection } from '../../../io/transport/connections.js';
-import type { MqttVersion } from './mqtt-packets.js';
-import { type FrameAction, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
-import { atGridBefore } from '../../../base/time/grid.js';
-import { whenOverdue } from '../../../base/time/when-overdue.js';
-import { writeJoined } from './write-joined.js';
-import type { UnauthenticatedConnection } from '../../../io/transport/unauthenticated-limit.js';
-import { findWriteTimeSlice, type WriteTimeSlice } from '../../../io/transport/write-time-slice.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import type { ConnectionHandlers, InnerConnection } from '../../../io/transport/connections.ts';
+import type { MqttVersion } from './mqtt-packets.ts';
+import { type FrameAction, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.ts';
+import { atGridBefore } from '../../../base/time/grid.ts';
+import { whenOverdue } from '../../../base/time/when-overdue.ts';
+import { writeJoined } from './write-joined.ts';
+import type { UnauthenticatedConnection } from '../../../io/transport/unauthenticated-limit.ts';
+import { findWriteTimeSlice, type WriteTimeSlice } from '../../../io/transport/write-time-slice.ts';
 
 /** Handles what a channel receives. */
 export interface ChannelOwner {

@@ -3,11 +3,11 @@
  * _handlers_ that the device layer registers with `listen`, and to no other client. A _command_ is a message from the
  * cluster to the device.
  */
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { SmallMap } from '../../../base/collections/small-map.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { LimitedLog } from '../../../base/limited-log.js';
-import { headersBytesMax } from '../../../base/limits.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { SmallMap } from '../../../base/collections/small-map.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { LimitedLog } from '../../../base/limited-log.ts';
+import { headersBytesMax } from '../../../base/limits.ts';
 import type {
   DisconnectReason,
   CloseReason,
@@ -18,25 +18,25 @@ import type {
   MessageOutcome,
   SubscribeOutcome,
   TransportMessage,
-} from '../../devices/api/device.js';
-import { whenOverdue } from '../../../base/time/when-overdue.js';
-import { levelsCover } from '../../../io/mqtt/machine/topic-filter.js';
-import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
-import { type ClientTerms, isDisconnectOmitted } from '../client-terms.js';
-import { type CommandWindowOptions, CommandWindow } from '../devices/command-window.js';
-import type { PortHandlers } from './packet-port.js';
-import type { MqttCounters } from './mqtt-counters.js';
-import { MqttIncoming } from './mqtt-incoming.js';
-import type { ResolvedMqttOptions } from './mqtt-options.js';
-import { isTopicFilter } from './mqtt-packets.js';
-import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
-import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.js';
-import { Message } from '../../../io/mqtt/machine/message.js';
-import type { SubscribePacket, UnsubscribePacket } from '../../../io/mqtt/machine/packets.js';
-import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { pingresp, writeReason, writeSuback, writeUnsuback } from '../../../io/mqtt/machine/write-packet.js';
-import { writePublish } from '../../../io/mqtt/machine/write-publish.js';
+} from '../../devices/api/device.ts';
+import { whenOverdue } from '../../../base/time/when-overdue.ts';
+import { levelsCover } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { PacketConnection } from '../../../io/mqtt/packet-owner.ts';
+import { type ClientTerms, isDisconnectOmitted } from '../client-terms.ts';
+import { type CommandWindowOptions, CommandWindow } from '../devices/command-window.ts';
+import type { PortHandlers } from './packet-port.ts';
+import type { MqttCounters } from './mqtt-counters.ts';
+import { MqttIncoming } from './mqtt-incoming.ts';
+import type { ResolvedMqttOptions } from './mqtt-options.ts';
+import { isTopicFilter } from './mqtt-packets.ts';
+import { type MqttReason, reasonCodes } from './mqtt-reasons.ts';
+import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.ts';
+import { Message } from '../../../io/mqtt/machine/message.ts';
+import type { SubscribePacket, UnsubscribePacket } from '../../../io/mqtt/machine/packets.ts';
+import { readPacket } from '../../../io/mqtt/machine/read-packet.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import { pingresp, writeReason, writeSuback, writeUnsuback } from '../../../io/mqtt/machine/write-packet.ts';
+import { writePublish } from '../../../io/mqtt/machine/write-publish.ts';
 
 export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' | 'allows' | 'pass'> {
   readonly connection: PacketConnection;

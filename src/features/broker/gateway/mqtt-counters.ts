@@ -1,4 +1,4 @@
-import type { LimitedLog } from '../../../base/limited-log.js';
+import type { LimitedLog } from '../../../base/limited-log.ts';
 
 /** Counters of an MQTT listener. All of them only grow, except for the first two. */
 export interface MqttCounters {

@@ -1,14 +1,14 @@
-import type { MessageOutcome, TransportMessage } from '../../devices/api/device.js';
-import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
-import type { MqttCounters } from './mqtt-counters.js';
-import { bytesToPayload, classifyTopic, propertiesToHeaders } from './mqtt-packets.js';
-import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
-import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.js';
-import { PacketIdSet } from './packet-id-set.js';
-import type { MqttLevel, PublishPacket } from '../../../io/mqtt/machine/packets.js';
-import { readPublishStart } from '../../../io/mqtt/machine/read-packet.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { writeAcknowledgement } from '../../../io/mqtt/machine/write-packet.js';
+import type { MessageOutcome, TransportMessage } from '../../devices/api/device.ts';
+import type { PacketConnection } from '../../../io/mqtt/packet-owner.ts';
+import type { MqttCounters } from './mqtt-counters.ts';
+import { bytesToPayload, classifyTopic, propertiesToHeaders } from './mqtt-packets.ts';
+import { type MqttReason, reasonCodes } from './mqtt-reasons.ts';
+import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.ts';
+import { PacketIdSet } from './packet-id-set.ts';
+import type { MqttLevel, PublishPacket } from '../../../io/mqtt/machine/packets.ts';
+import { readPublishStart } from '../../../io/mqtt/machine/read-packet.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import { writeAcknowledgement } from '../../../io/mqtt/machine/write-packet.ts';
 
 export interface IncomingDeps {
   readonly connection: PacketConnection;

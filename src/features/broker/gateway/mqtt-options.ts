@@ -1,9 +1,9 @@
-import { type Address, addressToText, isLoopbackHost } from '../../../base/address.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Given, Resolved } from '../../../config/field.js';
-import { read } from '../../../config/read.js';
-import type { Authenticate } from '../../devices/api/device.js';
-import { mqttGatewayLimits } from '../options.js';
+import { type Address, addressToText, isLoopbackHost } from '../../../base/address.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Given, Resolved } from '../../../config/field.ts';
+import { read } from '../../../config/read.ts';
+import type { Authenticate } from '../../devices/api/device.ts';
+import { mqttGatewayLimits } from '../options.ts';
 
 /** Options of an MQTT listener. */
 export interface MqttOptions extends Given<typeof mqttGatewayLimits> {

@@ -2,9 +2,9 @@
  * Checks and converts the contents of MQTT packets for the gateway, the small listener that only connects devices:
  * topics, filters, payloads and user properties.
  */
-import { headersBytesMax, headersMax, topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
-import { isWellFormedFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { UserProperty } from '../../../io/mqtt/machine/packets.js';
+import { headersBytesMax, headersMax, topicLengthMax, topicSegmentsMax } from '../../../base/limits.ts';
+import { isWellFormedFilter } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { UserProperty } from '../../../io/mqtt/machine/packets.ts';
 
 /** The supported MQTT versions by their protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
 export type MqttVersion = 4 | 5;

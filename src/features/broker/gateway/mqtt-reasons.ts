@@ -1,7 +1,7 @@
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
-import { expectedAtStop } from '../../../base/expected-at-stop.js';
-import type { LimitedLog } from '../../../base/limited-log.js';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { PacketConnection } from '../../../io/mqtt/packet-owner.ts';
+import { expectedAtStop } from '../../../base/expected-at-stop.ts';
+import type { LimitedLog } from '../../../base/limited-log.ts';
 
 /** The reason codes of MQTT 5, section 2.4, by the names that appear in logs. */
 export const reasonCodes = {

@@ -1,17 +1,17 @@
-import { type Address, addressToText } from '../../../base/address.js';
-import { assert, must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import type { Logger } from '../../../base/logger.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import type { Connection, Connections, ConnectionServer } from '../../../io/transport/connections.js';
-import { ConnectQueue } from './connect-queue.js';
-import { MqttChannel } from './mqtt-channel.js';
-import { createMqttCounters, type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
-import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
-import { PacketPort, type PortOwner } from './packet-port.js';
-import type { Metrics } from '../../../io/metrics/api.js';
-import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/unauthenticated-limit.js';
+import { type Address, addressToText } from '../../../base/address.ts';
+import { assert, must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import type { Connection, Connections, ConnectionServer } from '../../../io/transport/connections.ts';
+import { ConnectQueue } from './connect-queue.ts';
+import { MqttChannel } from './mqtt-channel.ts';
+import { createMqttCounters, type MqttCounters, reportConnectTimeout } from './mqtt-counters.ts';
+import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.ts';
+import { PacketPort, type PortOwner } from './packet-port.ts';
+import type { Metrics } from '../../../io/metrics/api.ts';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/unauthenticated-limit.ts';
 
 export interface MqttDeps {
   readonly connections: Pick<Connections, 'listen'>;

@@ -1,11 +1,11 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import type { LimitedLog } from '../../../base/limited-log.js';
-import type { PeerCertificate } from '../../../io/transport/connections.js';
-import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
-import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
-import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
-import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.js';
-import { whenOverdue } from '../../../base/time/when-overdue.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import type { LimitedLog } from '../../../base/limited-log.ts';
+import type { PeerCertificate } from '../../../io/transport/connections.ts';
+import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.ts';
+import type { ChannelOwner, MqttChannel } from './mqtt-channel.ts';
+import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.ts';
+import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.ts';
+import { whenOverdue } from '../../../base/time/when-overdue.ts';
 
 /** Handles the connections of a listener. Every `PacketOwner` satisfies this interface. */
 export interface PortOwner {

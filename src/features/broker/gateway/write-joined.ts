@@ -1,4 +1,4 @@
-import type { Connection } from '../../../io/transport/connections.js';
+import type { Connection } from '../../../io/transport/connections.ts';
 
 const sharedBufferBytes = 65_536;
 let sharedBuffer = new ArrayBuffer(sharedBufferBytes);

@@ -1,16 +1,16 @@
-import { TopicOwners } from '../../../cluster/access/topic-owners.js';
-import { findTenant, toOwnName } from '../../../base/tenant-names.js';
-import { KeyLimit } from '../../../base/time/rate-limit.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import { loadDevices } from '../../devices/api/directory.js';
-import type { LoginPass } from '../../devices/api/login-pass.js';
-import { productsOf } from '../../devices/api/node-products.js';
-import { listBrokerTopics } from '../../devices/api/protocol-topics.js';
-import type { BrokerRights } from '../access.js';
-import type { Login } from '../access/admitted.js';
-import { matchesWildcardParts } from '../access/owned-names.js';
-import type { LoginDeps } from './login-deps.js';
+import { TopicOwners } from '../../../cluster/access/topic-owners.ts';
+import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import { KeyLimit } from '../../../base/time/rate-limit.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import { loadDevices } from '../../devices/api/directory.ts';
+import type { LoginPass } from '../../devices/api/login-pass.ts';
+import { productsOf } from '../../devices/api/node-products.ts';
+import { listBrokerTopics } from '../../devices/api/protocol-topics.ts';
+import type { BrokerRights } from '../access.ts';
+import type { Login } from '../access/admitted.ts';
+import { matchesWildcardParts } from '../access/owned-names.ts';
+import type { LoginDeps } from './login-deps.ts';
 
 /**
  * The topic permissions of a device that has logged in. `pass` has further information from the login for the device

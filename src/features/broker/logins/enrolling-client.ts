@@ -2,10 +2,10 @@
  * Supports provisioning, which the code calls _enrolling_: a new device logs in with a secret that its whole product
  * shares, and requests a secret of its own. Until it has one, it may use only two topics.
  */
-import { Principal, type PrincipalInfo } from '../../../cluster/access/principal.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import type { LoginPass } from '../../devices/api/login-pass.js';
-import { type Admitted, attachPass } from '../access/admitted.js';
+import { Principal, type PrincipalInfo } from '../../../cluster/access/principal.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import type { LoginPass } from '../../devices/api/login-pass.ts';
+import { type Admitted, attachPass } from '../access/admitted.ts';
 
 /** The topics on which a client requests its secret, and receives it. */
 export interface EnrolTopics {

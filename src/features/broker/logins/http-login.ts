@@ -1,12 +1,12 @@
-import { allPermissions, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { aclToPermissions } from '../access/topic-rules.js';
-import { findAddress } from '../../../base/address.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { bytesToText } from '../../../base/text.js';
-import type { HttpLogin } from './login-options.js';
-import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
-import { type LoginDeps, watchLoginTls } from './login-deps.js';
+import { allPermissions, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.ts';
+import { aclToPermissions } from '../access/topic-rules.ts';
+import { findAddress } from '../../../base/address.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { bytesToText } from '../../../base/text.ts';
+import type { HttpLogin } from './login-options.ts';
+import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.ts';
+import { type LoginDeps, watchLoginTls } from './login-deps.ts';
 
 /**
  * Creates the broker's login method `http`, which authenticates each MQTT client with an HTTP service. Request and

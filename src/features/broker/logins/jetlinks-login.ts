@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import type { DeviceRef } from '../../devices/api/device.js';
-import { type Products, productsOf } from '../../devices/api/node-products.js';
-import { isSameSecret } from './password-hashes.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { devicesOf, loadDevices } from '../../devices/api/directory.js';
+import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import type { DeviceRef } from '../../devices/api/device.ts';
+import { type Products, productsOf } from '../../devices/api/node-products.ts';
+import { isSameSecret } from './password-hashes.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { devicesOf, loadDevices } from '../../devices/api/directory.ts';
 
 const clockErrorMsMax = 300_000;
 

@@ -8,18 +8,18 @@ import {
   type JWTVerifyGetKey,
   type JWTVerifyOptions,
 } from 'jose';
-import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { aclToPermissions } from '../access/topic-rules.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { readField } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { bytesToText } from '../../../base/text.js';
-import type { JwtLogin } from './login-options.js';
-import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
-import { isPem } from '../../../io/tls/tls-options.js';
-import { type LoginDeps, watchLoginTls } from './login-deps.js';
-import { timeToDate } from '../../../base/date-text.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
+import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.ts';
+import { aclToPermissions } from '../access/topic-rules.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { readField } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { bytesToText } from '../../../base/text.ts';
+import type { JwtLogin } from './login-options.ts';
+import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.ts';
+import { isPem } from '../../../io/tls/tls-options.ts';
+import { type LoginDeps, watchLoginTls } from './login-deps.ts';
+import { timeToDate } from '../../../base/date-text.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
 
 /**
  * Creates the broker's login method `jwt`, which admits MQTT clients whose password is a valid JSON Web Token. The

@@ -1,10 +1,10 @@
-import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import { watchCertificates } from '../../../io/tls/certificates.js';
-import { type ClientTls, type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { HostParts } from '../../../host/host-parts.js';
-import type { Revocation } from '../../../cluster/access/revocations.js';
-import type { DeviceProtocol } from '../../devices/api/device.js';
+import type { WatchedFiles } from '../../../io/nodejs/watched-files.ts';
+import { watchCertificates } from '../../../io/tls/certificates.ts';
+import { type ClientTls, type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { HostParts } from '../../../host/host-parts.ts';
+import type { Revocation } from '../../../cluster/access/revocations.ts';
+import type { DeviceProtocol } from '../../devices/api/device.ts';
 
 /** What the broker provides to its _logins_, the authentication methods in its option `logins`, when it opens them. */
 export interface LoginDeps {

@@ -1,4 +1,4 @@
-import type { Given, Resolved } from '../../../config/field.js';
+import type { Given, Resolved } from '../../../config/field.ts';
 import {
   callback,
   choice,
@@ -13,11 +13,11 @@ import {
   secret,
   text,
   union,
-} from '../../../config/kinds.js';
-import { dummyVariableValue } from '../../../config/read-leaf.js';
-import { database } from '../../../io/sql/database-field.js';
-import { clientTls } from '../../../io/tls/tls-fields.js';
-import type { BrokerAuthenticate } from '../access.js';
+} from '../../../config/kinds.ts';
+import { dummyVariableValue } from '../../../config/read-leaf.ts';
+import { database } from '../../../io/sql/database-field.ts';
+import { clientTls } from '../../../io/tls/tls-fields.ts';
+import type { BrokerAuthenticate } from '../access.ts';
 
 /** An HTTP URL. It is treated as a secret, because its path or query may contain a token. */
 export const httpUrl = converted(secret({ isUrl: true }), (url) => {

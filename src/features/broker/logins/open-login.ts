@@ -1,23 +1,23 @@
-import type { Devices } from '../../devices/api.js';
-import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
-import type { Login } from '../access/admitted.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Access } from '../../../cluster/access/api.js';
-import type { Passwords } from '../../../cluster/access/passwords.js';
-import { readLoginName } from '../../../base/tenant-names.js';
-import { passwordsOf } from '../../../host/node-passwords.js';
-import { DevicePermissions } from './device-permissions.js';
-import { createJetLinksLogin } from './jetlinks-login.js';
-import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
-import { createTokenLogin, tokenKinds } from './token-login.js';
-import { createHttpLogin } from './http-login.js';
-import type { ResolvedLogin } from './login-options.js';
-import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
-import { withTenantDevices } from './tenant-device-login.js';
-import type { LoginDeps } from './login-deps.js';
-import { deviceRevocationsOf, devicesOf } from '../../devices/api/directory.js';
-import { withProvisioning } from '../../devices/api/provisioning.js';
-import { followLabels } from '../../devices/api/follow-labels.js';
+import type { Devices } from '../../devices/api.ts';
+import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.ts';
+import type { Login } from '../access/admitted.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Access } from '../../../cluster/access/api.ts';
+import type { Passwords } from '../../../cluster/access/passwords.ts';
+import { readLoginName } from '../../../base/tenant-names.ts';
+import { passwordsOf } from '../../../host/node-passwords.ts';
+import { DevicePermissions } from './device-permissions.ts';
+import { createJetLinksLogin } from './jetlinks-login.ts';
+import { admitEnrolling, enrolTopicsOf } from './enrolling-client.ts';
+import { createTokenLogin, tokenKinds } from './token-login.ts';
+import { createHttpLogin } from './http-login.ts';
+import type { ResolvedLogin } from './login-options.ts';
+import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.ts';
+import { withTenantDevices } from './tenant-device-login.ts';
+import type { LoginDeps } from './login-deps.ts';
+import { deviceRevocationsOf, devicesOf } from '../../devices/api/directory.ts';
+import { withProvisioning } from '../../devices/api/provisioning.ts';
+import { followLabels } from '../../devices/api/follow-labels.ts';
 
 /**
  * Creates the function for one entry of the broker's option `logins`, which lists its authentication methods. That
@@ -32,11 +32,11 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
   }
   if (typeof login === 'function') return login;
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
-  if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, deps);
+  if (login.kind === 'jwt') return (await import('./jwt-login.ts')).createJwtLogin(login, deps);
   if (login.kind === 'jetlinks') return createJetLinksLogin(deps.node);
   if (tokenKinds.includes(login.kind)) return createTokenLogin(deps, kinds ?? [login.kind]);
   if (login.kind === 'http') return createHttpLogin(login, deps);
-  if (login.kind === 'sql') return (await import('./sql-login.js')).createSqlLogin(login, deps);
+  if (login.kind === 'sql') return (await import('./sql-login.ts')).createSqlLogin(login, deps);
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
   if (login.kind === 'devices') {
     const devices = { authenticate: withProvisioning(deps.node, devicesOf(deps.node).authenticate, 'with-tenants') };

@@ -1,9 +1,9 @@
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { lineError, readLines } from '../access/file-lines.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError } from '../../../base/errors.js';
-import { bytesToText } from '../../../base/text.js';
+import { lineError, readLines } from '../access/file-lines.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { bytesToText } from '../../../base/text.ts';
 
 /** Returns true if the password is correct. */
 export type CheckPassword = (password: Uint8Array) => boolean | Promise<boolean>;

@@ -1,16 +1,16 @@
 import { createHash } from 'node:crypto';
-import { allPermissions, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { aclToPermissions, type ClientNames } from '../access/topic-rules.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { RunQuery, SqlLogin } from './login-options.js';
-import { findPasswordCheck, isSameSecret } from './password-hashes.js';
-import { findDatabaseKind } from '../../../io/sql/database-kind.js';
-import { unusedWarning } from '../../../io/sql/database-parameters.js';
-import { DatabasePool } from '../../../io/sql/database-pool.js';
-import { type DatabaseAddress, readPoolUrl } from '../../../io/sql/database-url.js';
-import { loadPoolDriver } from '../../../io/sql/sql-drivers.js';
-import { must } from '../../../base/assert.js';
-import { type LoginDeps, watchLoginTls } from './login-deps.js';
+import { allPermissions, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.ts';
+import { aclToPermissions, type ClientNames } from '../access/topic-rules.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { RunQuery, SqlLogin } from './login-options.ts';
+import { findPasswordCheck, isSameSecret } from './password-hashes.ts';
+import { findDatabaseKind } from '../../../io/sql/database-kind.ts';
+import { unusedWarning } from '../../../io/sql/database-parameters.ts';
+import { DatabasePool } from '../../../io/sql/database-pool.ts';
+import { type DatabaseAddress, readPoolUrl } from '../../../io/sql/database-url.ts';
+import { loadPoolDriver } from '../../../io/sql/sql-drivers.ts';
+import { must } from '../../../base/assert.ts';
+import { type LoginDeps, watchLoginTls } from './login-deps.ts';
 
 interface Database {
   readonly run: RunQuery;

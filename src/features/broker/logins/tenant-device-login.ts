@@ -3,16 +3,16 @@
  * other. The device directory checks the secret as for any device. This file then builds a `Principal` that is confined
  * to the tenant, and that is revoked when either the device's secret or the tenant is.
  */
-import type { Access } from '../../../cluster/access/api.js';
-import { Principal } from '../../../cluster/access/principal.js';
-import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import type { Admission, Authenticate } from '../../devices/api/device.js';
-import { badCredentials, type BrokerRights } from '../access.js';
-import { admissionToGrants, attachPass, type Login, type Verdict } from '../access/admitted.js';
-import type { DevicePermissions } from './device-permissions.js';
-import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
-import type { LoginPass } from '../../devices/api/login-pass.js';
+import type { Access } from '../../../cluster/access/api.ts';
+import { Principal } from '../../../cluster/access/principal.ts';
+import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import type { Admission, Authenticate } from '../../devices/api/device.ts';
+import { badCredentials, type BrokerRights } from '../access.ts';
+import { admissionToGrants, attachPass, type Login, type Verdict } from '../access/admitted.ts';
+import type { DevicePermissions } from './device-permissions.ts';
+import { admitEnrolling, enrolTopicsOf } from './enrolling-client.ts';
+import type { LoginPass } from '../../devices/api/login-pass.ts';
 
 /** Dependencies of the login of a tenant's device. `revocations` are the revocations of devices, not of accounts. */
 export interface TenantDeviceDeps {

@@ -1,17 +1,17 @@
-import { readLoginName } from '../../../base/tenant-names.js';
-import { textToBytes } from '../../../base/text.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { guessesOf } from '../../../host/node-guesses.js';
-import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/directory.js';
-import { enrolMs, provisionUser } from '../../devices/api/login-pass.js';
-import { hasProvisioning } from '../../devices/api/provisioning.js';
-import { badCredentials, nextLogin } from '../access.js';
-import type { Login, LoginResult, Verdict } from '../access/admitted.js';
-import { DevicePermissions } from './device-permissions.js';
-import { admitEnrolling } from './enrolling-client.js';
-import type { LoginDeps } from './login-deps.js';
-import { admitTenantDevice, type TenantDeviceDeps } from './tenant-device-login.js';
+import { readLoginName } from '../../../base/tenant-names.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { guessesOf } from '../../../host/node-guesses.ts';
+import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/directory.ts';
+import { enrolMs, provisionUser } from '../../devices/api/login-pass.ts';
+import { hasProvisioning } from '../../devices/api/provisioning.ts';
+import { badCredentials, nextLogin } from '../access.ts';
+import type { Login, LoginResult, Verdict } from '../access/admitted.ts';
+import { DevicePermissions } from './device-permissions.ts';
+import { admitEnrolling } from './enrolling-client.ts';
+import type { LoginDeps } from './login-deps.ts';
+import { admitTenantDevice, type TenantDeviceDeps } from './tenant-device-login.ts';
 
 /** The logins whose user name is a token. */
 export const tokenKinds: readonly string[] = ['thingsboard', 'device-tokens'];

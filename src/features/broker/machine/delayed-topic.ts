@@ -1,4 +1,4 @@
-import { findTopicError } from '../../../io/mqtt/machine/topic-filter.js';
+import { findTopicError } from '../../../io/mqtt/machine/topic-filter.ts';
 
 /** A parsed `$delayed/{time}/{topic}`. */
 export interface DelayedTopic {

@@ -3,8 +3,8 @@
  * in a _slot_, a replicated partition of the cluster's sessions, which orders the deliveries by increasing numbers
  * called _stamps_.
  */
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import type { Qos } from '../../../io/mqtt/machine/packets.js';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import type { Qos } from '../../../io/mqtt/machine/packets.ts';
 
 /** One message that is being delivered to one client. */
 export class Delivery {

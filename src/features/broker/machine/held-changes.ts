@@ -1,4 +1,4 @@
-import type { Delivery } from './delivery.js';
+import type { Delivery } from './delivery.ts';
 
 /**
  * Preserves the order of retained messages for one `Session`. A message at QoS 0 normally bypasses the session's queue,

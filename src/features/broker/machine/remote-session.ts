@@ -1,10 +1,10 @@
-import { SmallMap } from '../../../base/collections/small-map.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { Delivery } from './delivery.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { ClientSession, DropReason, SessionLink, Subscription } from './session.js';
-import type { SendNotice } from './slot/commands.js';
+import { SmallMap } from '../../../base/collections/small-map.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { Delivery } from './delivery.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { ClientSession, DropReason, SessionLink, Subscription } from './session.ts';
+import type { SendNotice } from './slot/commands.ts';
 
 /** Callbacks with which a remote session reaches its slot and its node. */
 export interface RemoteSessionEffects {

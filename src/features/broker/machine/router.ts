@@ -1,11 +1,11 @@
-import { must } from '../../../base/assert.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { SmallMap } from '../../../base/collections/small-map.js';
-import { Delivery, type DeliveryOptions } from './delivery.js';
-import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import type { Qos } from '../../../io/mqtt/machine/packets.js';
-import type { ClientSession, Subscription } from './session.js';
+import { must } from '../../../base/assert.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { SmallMap } from '../../../base/collections/small-map.ts';
+import { Delivery, type DeliveryOptions } from './delivery.ts';
+import { FilterTree } from '../../../io/mqtt/machine/filter-tree.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import type { Qos } from '../../../io/mqtt/machine/packets.ts';
+import type { ClientSession, Subscription } from './session.ts';
 
 /** A session with its subscriptions. */
 interface Client {

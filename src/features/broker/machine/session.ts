@@ -3,13 +3,13 @@
  * partition of the cluster's sessions, whose owner replicates every change. A `Delivery` is one message on its way to
  * this client, and it is _released_ once the client has sent PUBREC.
  */
-import type { MonotonicMs } from '../../../base/clock.js';
-import { SmallMap } from '../../../base/collections/small-map.js';
-import type { Delivery } from './delivery.js';
-import { HeldRetainedMessages } from './held-changes.js';
-import type { Qos } from '../../../io/mqtt/machine/packets.js';
-import { findPropertiesCost, heapCosts } from '../../../cluster/access/machine/quotas.js';
-import type { Holding, UsageRefusal } from '../../../cluster/access/usage.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { SmallMap } from '../../../base/collections/small-map.ts';
+import type { Delivery } from './delivery.ts';
+import { HeldRetainedMessages } from './held-changes.ts';
+import type { Qos } from '../../../io/mqtt/machine/packets.ts';
+import { findPropertiesCost, heapCosts } from '../../../cluster/access/machine/quotas.ts';
+import type { Holding, UsageRefusal } from '../../../cluster/access/usage.ts';
 
 /** A subscription of a session. */
 export interface Subscription {

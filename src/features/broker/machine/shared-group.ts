@@ -1,9 +1,9 @@
-import { findRendezvous } from '../../../base/rendezvous.js';
-import type { CurrentGroupStrategy } from '../../../cluster/bus/api.js';
-import type { Message } from '../../../io/mqtt/machine/message.js';
-import { lesserQos } from './router.js';
-import type { SharedMember } from './slot/commands.js';
-import type { DeliveryTerms, PlainSubscription } from './slot/records.js';
+import { findRendezvous } from '../../../base/rendezvous.ts';
+import type { CurrentGroupStrategy } from '../../../cluster/bus/api.ts';
+import type { Message } from '../../../io/mqtt/machine/message.ts';
+import { lesserQos } from './router.ts';
+import type { SharedMember } from './slot/commands.ts';
+import type { DeliveryTerms, PlainSubscription } from './slot/records.ts';
 
 /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
 export type SharedStrategy = 'round-robin' | CurrentGroupStrategy;

@@ -2,12 +2,12 @@
  * Polls the brokers while MQTT clients are moved between nodes, for a shutdown or a rebalance. The result determines
  * where clients can go, and how fast they can be disconnected without overloading the logins there.
  */
-import type { HostNode } from '../../../host/host-node.js';
-import { callEachNode, nodesOf } from '../../../host/operations/call-nodes.js';
-import { wiresOf } from '../../../host/operations/wire.js';
-import type { BrokerLoad } from '../admin-rows.js';
-import type { Pressure } from '../machine/move-pace.js';
-import { brokerContract } from '../operations.js';
+import type { HostNode } from '../../../host/host-node.ts';
+import { callEachNode, nodesOf } from '../../../host/operations/call-nodes.ts';
+import { wiresOf } from '../../../host/operations/wire.ts';
+import type { BrokerLoad } from '../admin-rows.ts';
+import type { Pressure } from '../machine/move-pace.ts';
+import { brokerContract } from '../operations.ts';
 
 /** Interval at which the brokers are polled while clients are moved. */
 export const moveStepMs = 200;

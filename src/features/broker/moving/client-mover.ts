@@ -1,8 +1,8 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { MoveOrder } from '../admin-rows.js';
-import type { ConnectedClient } from '../broker-context.js';
-import type { BrokerPeers } from '../cluster/broker-peers.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { MoveOrder } from '../admin-rows.ts';
+import type { ConnectedClient } from '../broker-context.ts';
+import type { BrokerPeers } from '../cluster/broker-peers.ts';
 
 /** Time allowed for a moved client to reconnect. ESP-IDF waits 10 s, and most other clients less. */
 export const reconnectGraceMs = 15_000;

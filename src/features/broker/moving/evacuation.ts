@@ -1,8 +1,8 @@
-import { sleep } from '../../../base/time/waiting.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { Broker } from '../broker.js';
-import { MovePace } from '../machine/move-pace.js';
-import { moveStepMs, readLoads } from './broker-loads.js';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { Broker } from '../broker.ts';
+import { MovePace } from '../machine/move-pace.ts';
+import { moveStepMs, readLoads } from './broker-loads.ts';
 
 /**
  * The evacuation ends when this many clients remain, because any cluster can handle that many logins concurrently. They

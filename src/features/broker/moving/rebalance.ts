@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../base/errors.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { MoveOrder, RebalanceReport, RebalanceRequest } from '../admin-rows.js';
-import { MovePace, type Pressure } from '../machine/move-pace.js';
-import { brokerContract } from '../operations.js';
-import { moveStepMs, readLoads } from './broker-loads.js';
-import { reconnectGraceMs } from './client-mover.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { MoveOrder, RebalanceReport, RebalanceRequest } from '../admin-rows.ts';
+import { MovePace, type Pressure } from '../machine/move-pace.ts';
+import { brokerContract } from '../operations.ts';
+import { moveStepMs, readLoads } from './broker-loads.ts';
+import { reconnectGraceMs } from './client-mover.ts';
 
 type Outcome = RebalanceReport['outcome'];
 

@@ -1,12 +1,12 @@
-import { isFromOtherCluster } from '../../../cluster/access/system-names.js';
-import type { BusApi, BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import type { Clock } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import { remoteToHost } from '../../../base/ip-range.js';
-import { textToBytes } from '../../../base/text.js';
-import { Message } from '../../../io/mqtt/machine/message.js';
-import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
-import { toLevel } from './sys-values.js';
+import { isFromOtherCluster } from '../../../cluster/access/system-names.ts';
+import type { BusApi, BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import { remoteToHost } from '../../../base/ip-range.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { Message } from '../../../io/mqtt/machine/message.ts';
+import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.ts';
+import { toLevel } from './sys-values.ts';
 
 export interface SysClientEventsDeps {
   readonly bus: BusApi;

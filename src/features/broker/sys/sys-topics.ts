@@ -1,9 +1,9 @@
-import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.js';
-import { textToBytes } from '../../../base/text.js';
-import { every } from '../../../base/time/every.js';
-import { Message } from '../../../io/mqtt/machine/message.js';
-import type { BrokerPeers } from '../cluster/broker-peers.js';
-import { type SysSnapshot, SysValues } from './sys-values.js';
+import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { every } from '../../../base/time/every.ts';
+import { Message } from '../../../io/mqtt/machine/message.ts';
+import type { BrokerPeers } from '../cluster/broker-peers.ts';
+import { type SysSnapshot, SysValues } from './sys-values.ts';
 
 export interface SysTopicsDeps extends Pick<SysSnapshot, 'counters' | 'traffic'> {
   readonly clock: Clock;

@@ -1,6 +1,6 @@
-import { timeToText } from '../../../base/date-text.js';
-import { packageVersion } from '../../../base/version.js';
-import type { BrokerCounters } from '../broker-counters.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { packageVersion } from '../../../base/version.ts';
+import type { BrokerCounters } from '../broker-counters.ts';
 
 /** Byte counters of admitted clients, for whole packets and for payloads. They only grow. */
 export interface Traffic {

@@ -1,8 +1,8 @@
 /** Applies the model of a product to a single value that does not come in a report, such as a cell of a file. */
-import { keyToPath, pathToKeys } from '../../../base/value-paths.js';
-import { findOwn } from '../models/document-field.js';
-import { ValueCheck } from '../models/value-check.js';
-import type { Checked, ProductModel, ValueModel } from './product.js';
+import { keyToPath, pathToKeys } from '../../../base/value-paths.ts';
+import { findOwn } from '../models/document-field.ts';
+import { ValueCheck } from '../models/value-check.ts';
+import type { Checked, ProductModel, ValueModel } from './product.ts';
 
 /** A property that a product declares, or a field of one. */
 export interface DeclaredProperty {

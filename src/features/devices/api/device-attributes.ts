@@ -2,20 +2,20 @@
  * Lets other features, such as rules, read the labels, settings and latest values of devices, and write to a device's
  * log.
  */
-import { ClusterError } from '../../../base/errors.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { eachPage } from '../../../host/operations/paging.js';
-import type { DeviceInfo } from '../api.js';
-import { devicesContract } from '../operations.js';
-import { nameToRef } from '../directory/device-name.js';
-import { loadDevices } from './directory.js';
-import { ensureDirectory } from './follow-labels.js';
-import type { OrderedValues } from './machine/report-order.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
+import type { DeviceInfo } from '../api.ts';
+import { devicesContract } from '../operations.ts';
+import { nameToRef } from '../directory/device-name.ts';
+import { loadDevices } from './directory.ts';
+import { ensureDirectory } from './follow-labels.ts';
+import type { OrderedValues } from './machine/report-order.ts';
 
-export { isSmall, type LastValue, mergeActivity, propertiesMax, toLastValue } from '../directory/activity.js';
-export { findOwnRow } from '../tenant-calls.js';
-export { findCapturedName, findStateName, stateTopic } from '../directory/device-name.js';
-export { findGoodValues } from '../directory/good-values.js';
+export { isSmall, type LastValue, mergeActivity, propertiesMax, toLastValue } from '../directory/activity.ts';
+export { findOwnRow } from '../tenant-calls.ts';
+export { findCapturedName, findStateName, stateTopic } from '../directory/device-name.ts';
+export { findGoodValues } from '../directory/good-values.ts';
 
 /**
  * Like `node.devices.get`, but never presents a registered device as one without labels and settings. If the device's

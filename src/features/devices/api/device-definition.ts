@@ -1,5 +1,5 @@
-import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import type { DeviceLogin, Framing } from './device.js';
+import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
+import type { DeviceLogin, Framing } from './device.ts';
 
 /** A protocol as two functions. Each may throw to refuse one frame or command; the error's message is the reason. */
 export interface ProtocolDefinition<State = Record<string, unknown>> {

@@ -2,9 +2,9 @@
  * Keeps the list of a node's MQTT listeners for devices, so that the console can show people where and how to connect a
  * device.
  */
-import type { Unlisten } from '../../../base/listeners.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
 
 /**
  * How a device logs in.

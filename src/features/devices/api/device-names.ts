@@ -1,3 +1,3 @@
-export { findLabel } from '../directory/device-info.js';
-export { findName, nameToRef, refToName, toName, toRefAtHub } from '../directory/device-name.js';
-export { goodValues } from '../directory/good-values.js';
+export { findLabel } from '../directory/device-info.ts';
+export { findName, nameToRef, refToName, toName, toRefAtHub } from '../directory/device-name.ts';
+export { goodValues } from '../directory/good-values.ts';

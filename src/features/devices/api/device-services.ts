@@ -3,11 +3,11 @@
  * update. The gateway, which decodes the messages of devices, receives them. Other features implement them through the
  * extension points here.
  */
-import type { ExtensionPoint } from '../../../host/feature.js';
-import type { DeviceRef } from './device.js';
-import type { FirmwareOrder } from './firmware-order.js';
+import type { ExtensionPoint } from '../../../host/feature.ts';
+import type { DeviceRef } from './device.ts';
+import type { FirmwareOrder } from './firmware-order.ts';
 
-export type { FirmwareOrder } from './firmware-order.js';
+export type { FirmwareOrder } from './firmware-order.ts';
 
 /** A part of a file. It is shorter than requested only at the end of the file. */
 export interface FilePart {

@@ -1,5 +1,5 @@
-import { topicSegment } from '../../../base/topic.js';
-import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { topicSegment } from '../../../base/topic.ts';
+import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.ts';
 
 /** The name of a device. `DeviceRef` has these fields. */
 interface DeviceName {

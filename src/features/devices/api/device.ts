@@ -8,12 +8,12 @@
  * A client is not a device: one client can carry many devices, which means that it sends their messages and gets their
  * commands. A client takes a device over when it becomes that device's connection in place of another client.
  */
-import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import type { Address } from '../../../base/address.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { PeerCertificate } from '../../../io/transport/connections.js';
-import type { LoginPass } from './login-pass.js';
-import type { DeviceServiceResponse, DeviceServiceRequest } from './service-requests.js';
+import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
+import type { Address } from '../../../base/address.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { PeerCertificate } from '../../../io/transport/connections.ts';
+import type { LoginPass } from './login-pass.ts';
+import type { DeviceServiceResponse, DeviceServiceRequest } from './service-requests.ts';
 
 /**
  * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that

@@ -3,13 +3,13 @@
  * implementation. The directory knows the entry, state and latest values of every device, and a node starts it only on
  * first use.
  */
-import type { ExtensionPoint, FeatureRef } from '../../../host/feature.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { checkUsable } from '../../../host/running-node.js';
-import type { Devices, ReadDeviceHistory } from '../api.js';
-import type { DesiredStateCode, NodeDevices } from '../directory/node-devices.js';
-import { Revocations } from '../../../cluster/access/revocations.js';
+import type { ExtensionPoint, FeatureRef } from '../../../host/feature.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { checkUsable } from '../../../host/running-node.ts';
+import type { Devices, ReadDeviceHistory } from '../api.ts';
+import type { DesiredStateCode, NodeDevices } from '../directory/node-devices.ts';
+import { Revocations } from '../../../cluster/access/revocations.ts';
 
 /** The directory of a running node. */
 export interface RunningDevices {

@@ -3,16 +3,16 @@
  * built-in protocol, a profile (a protocol written in YAML), or a code module that comes with the document. Running a
  * module needs the node's `codeKey`.
  */
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { defineDeviceProtocol } from '../gateway/define-device-protocol.js';
-import type { ProtocolDefinition } from './device-definition.js';
-import type { DeviceProtocol } from './device.js';
-import type { ResourceDocument } from '../../../host/resource-kind.js';
-import { importCode } from '../../../state/resources/api/resource-code.js';
-import { NodeClock } from '../../../io/nodejs/node-clock.js';
-import { assert } from '../../../base/assert.js';
-import { findSpelling, readAnySpelling } from '../../../config/similar-names.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { defineDeviceProtocol } from '../gateway/define-device-protocol.ts';
+import type { ProtocolDefinition } from './device-definition.ts';
+import type { DeviceProtocol } from './device.ts';
+import type { ResourceDocument } from '../../../host/resource-kind.ts';
+import { importCode } from '../../../state/resources/api/resource-code.ts';
+import { NodeClock } from '../../../io/nodejs/node-clock.ts';
+import { assert } from '../../../base/assert.ts';
+import { findSpelling, readAnySpelling } from '../../../config/similar-names.ts';
 
 /** The part of a node's option `resources` that applies to listener documents. */
 export interface ListenerResources {
@@ -33,7 +33,7 @@ export async function protocolOfDocument(
   if (key !== 'protocol') throw new ClusterError('invalid-options', `${key}: write this field as protocol`);
   const fieldValue = document.texts[key];
   if (typeof fieldValue !== 'string' || !isModuleName(fieldValue)) {
-    return (await import('../products/open-protocols.js')).openProtocolField(document, clock);
+    return (await import('../products/open-protocols.ts')).openProtocolField(document, clock);
   }
   const protocol = findExportedProtocol(await importCode(document, 'protocol', codeKey));
   if (protocol === undefined) throw new ClusterError('invalid-options', 'protocol: the module must export it');

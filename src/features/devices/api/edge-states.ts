@@ -3,24 +3,24 @@
  * cluster, the hub, with an account. It streams the states of its devices over one RPC channel, and the hub enters
  * those that the account's permissions allow in its own directory.
  */
-import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
-import { heapCosts } from '../../../cluster/access/machine/quotas.js';
-import type { Holding } from '../../../cluster/access/usage.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { perNode } from '../../../host/host-of.js';
-import { usageOf } from '../../../host/node-usage.js';
-import type { DeviceRef } from './device.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { commandTopic, onlineTopic, reportTopic } from './device-topic.js';
-import { findName, nameToRef, toRefAtHub } from '../directory/device-name.js';
-import type { EdgeDevices } from '../directory/edge-devices.js';
-import type { Principal } from '../../../cluster/access/principal.js';
-import { sendWithValues, type ValuesRequest } from '../directory/edge-values.js';
-import { PushQueue } from '../../../base/collections/push-queue.js';
-import { devicesContract } from '../operations.js';
-import { devicesOf, loadDevices } from './directory.js';
+import type { RpcManager } from '../../../cluster/rpc/rpc-manager.ts';
+import { heapCosts } from '../../../cluster/access/machine/quotas.ts';
+import type { Holding } from '../../../cluster/access/usage.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { usageOf } from '../../../host/node-usage.ts';
+import type { DeviceRef } from './device.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { commandTopic, onlineTopic, reportTopic } from './device-topic.ts';
+import { findName, nameToRef, toRefAtHub } from '../directory/device-name.ts';
+import type { EdgeDevices } from '../directory/edge-devices.ts';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import { sendWithValues, type ValuesRequest } from '../directory/edge-values.ts';
+import { PushQueue } from '../../../base/collections/push-queue.ts';
+import { devicesContract } from '../operations.ts';
+import { devicesOf, loadDevices } from './directory.ts';
 
-export type { ValuesRequest } from '../directory/edge-values.js';
+export type { ValuesRequest } from '../directory/edge-values.ts';
 
 /**
  * Runs on an edge: streams the states of its devices to the hub, and the latest values that the hub requests. `open`

@@ -1,7 +1,7 @@
-import type { HostNode } from '../../../host/host-node.js';
-import { findName } from '../directory/device-name.js';
-import { Holders } from '../directory/holders.js';
-import type { DeviceRef } from './device.js';
+import type { HostNode } from '../../../host/host-node.ts';
+import { findName } from '../directory/device-name.ts';
+import { Holders } from '../directory/holders.ts';
+import type { DeviceRef } from './device.ts';
 
 /**
  * Returns, for each device, the wall time at which it was removed from the directory, if that was in the last seven

@@ -1,16 +1,16 @@
-import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { readField } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { readLoginName, toClusterName } from '../../../base/tenant-names.js';
-import { every } from '../../../base/time/every.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { eachPage } from '../../../host/operations/paging.js';
-import { findStateName } from '../directory/device-name.js';
-import { devicesContract } from '../operations.js';
-import { loadDevices } from './directory.js';
-import { followTopics } from './protocol-topics.js';
+import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { readField } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { readLoginName, toClusterName } from '../../../base/tenant-names.ts';
+import { every } from '../../../base/time/every.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
+import { findStateName } from '../directory/device-name.ts';
+import { devicesContract } from '../operations.ts';
+import { loadDevices } from './directory.ts';
+import { followTopics } from './protocol-topics.ts';
 
 /**
  * Caches on this node the device labels that the permissions of accounts refer to. An account may be limited to devices

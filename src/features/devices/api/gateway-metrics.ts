@@ -1,4 +1,4 @@
-import { declareCounter, declareGauge, declareHistogram } from '../../../io/metrics/declared-metric.js';
+import { declareCounter, declareGauge, declareHistogram } from '../../../io/metrics/declared-metric.ts';
 
 /** Histogram buckets in seconds. They range from an immediate acknowledgement to one that waits for a failover. */
 export const acknowledgementBuckets: readonly number[] = [

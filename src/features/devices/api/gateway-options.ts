@@ -1,7 +1,7 @@
-import type { Given } from '../../../config/field.js';
-import { choice, count, data, duration, fields, withMethods } from '../../../config/kinds.js';
-import type { DeviceProtocol } from './device.js';
-import { quotaFields } from '../../../cluster/access/quota-fields.js';
+import type { Given } from '../../../config/field.ts';
+import { choice, count, data, duration, fields, withMethods } from '../../../config/kinds.ts';
+import type { DeviceProtocol } from './device.ts';
+import { quotaFields } from '../../../cluster/access/quota-fields.ts';
 
 /** How a gateway behaves. */
 export const gatewayLimits = fields({

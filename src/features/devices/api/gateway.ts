@@ -3,36 +3,36 @@
  * a device protocol, which decodes their messages. It publishes those messages on the bus and delivers commands. This
  * file supplies it with the node's device directory, login check, metrics and lifecycle.
  */
-import { type Address, addressToText } from '../../../base/address.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { forkNext } from '../../../base/random.js';
-import type { DeviceGateway } from '../gateway/device-gateway.js';
-import type { CheckLogin } from '../gateway/inbox-deps.js';
-import { createGatewayCounters, type GatewayStats } from '../gateway/gateway-counters.js';
-import type { NetworkComponent, Sessions } from './device.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
-import { deviceRevocationsOf, loadDevices } from './directory.js';
-import type { HostParts } from '../../../host/host-parts.js';
-import { historyNotesOf } from './history-notes.js';
-import { productsOf } from './node-products.js';
-import { offerTimedProducts } from './timed-products.js';
-import { checkRunning } from '../../../host/running-node.js';
-import { hostOf, toBuiltInNode } from '../../../host/host-of.js';
-import { requestDrainsOf } from '../../../host/node-modules.js';
-import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import type { Given } from '../../../config/field.js';
-import { code, fields, having } from '../../../config/kinds.js';
-import { read } from '../../../config/read.js';
-import { gatewayFields } from './gateway-options.js';
-import { guessesOf } from '../../../host/node-guesses.js';
-import { textToBytes } from '../../../base/text.js';
-import type { Payer } from '../../../cluster/access/machine/quotas.js';
-import { usageOf } from '../../../host/node-usage.js';
-import { gatewayMetrics, networkMetrics } from './gateway-metrics.js';
-import { checkMayAcknowledge, onClientsRefused } from '../../../state/sinks/api/missing-replication.js';
+import { type Address, addressToText } from '../../../base/address.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { forkNext } from '../../../base/random.ts';
+import type { DeviceGateway } from '../gateway/device-gateway.ts';
+import type { CheckLogin } from '../gateway/inbox-deps.ts';
+import { createGatewayCounters, type GatewayStats } from '../gateway/gateway-counters.ts';
+import type { NetworkComponent, Sessions } from './device.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { CounterMetrics } from '../../../io/metrics/counter-metrics.ts';
+import { deviceRevocationsOf, loadDevices } from './directory.ts';
+import type { HostParts } from '../../../host/host-parts.ts';
+import { historyNotesOf } from './history-notes.ts';
+import { productsOf } from './node-products.ts';
+import { offerTimedProducts } from './timed-products.ts';
+import { checkRunning } from '../../../host/running-node.ts';
+import { hostOf, toBuiltInNode } from '../../../host/host-of.ts';
+import { requestDrainsOf } from '../../../host/node-modules.ts';
+import { type NodeParts, partsOf } from '../../../state/placement/feature.ts';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import type { Given } from '../../../config/field.ts';
+import { code, fields, having } from '../../../config/kinds.ts';
+import { read } from '../../../config/read.ts';
+import { gatewayFields } from './gateway-options.ts';
+import { guessesOf } from '../../../host/node-guesses.ts';
+import { textToBytes } from '../../../base/text.ts';
+import type { Payer } from '../../../cluster/access/machine/quotas.ts';
+import { usageOf } from '../../../host/node-usage.ts';
+import { gatewayMetrics, networkMetrics } from './gateway-metrics.ts';
+import { checkMayAcknowledge, onClientsRefused } from '../../../state/sinks/api/missing-replication.ts';
 
 /** Creates a network component from the parts of a node. Called once, when the gateway starts. */
 export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
@@ -191,10 +191,10 @@ export async function openGateway(
 ): Promise<OpenGateway> {
   checkMayAcknowledge(node);
   const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }, { requestHandlersOf }] = await Promise.all([
-    import('../gateway/device-gateway.js'),
-    import('../gateway/json-protocol.js'),
-    import('../session/session-table.js'),
-    import('../gateway/request-handlers.js'),
+    import('../gateway/device-gateway.ts'),
+    import('../gateway/json-protocol.ts'),
+    import('../session/session-table.ts'),
+    import('../gateway/request-handlers.ts'),
   ]);
   const { component: componentOrFactory, protocol = new JsonProtocol(), ...gatewayOptions } = options;
   const { parts, bus } = node;

@@ -1,12 +1,12 @@
-import type { BusApi } from '../../../cluster/bus/api.js';
-import { readField } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
-import { topicSegment } from '../../../base/topic.js';
-import { perNode } from '../../../host/host-of.js';
-import { traceTopicHeader } from '../../../io/metrics/tracing.js';
-import type { Sinks } from '../../../state/sinks/api.js';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
+import type { BusApi } from '../../../cluster/bus/api.ts';
+import { readField } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import { topicSegment } from '../../../base/topic.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { traceTopicHeader } from '../../../io/metrics/tracing.ts';
+import type { Sinks } from '../../../state/sinks/api.ts';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 
 /** A command or an alarm change to record in the device history. */
 export interface HistoryNote {

@@ -3,9 +3,9 @@
  * `GuessLimit`, which throttles clients after too many wrong secrets. The parameter `way` names the entry point of the
  * login, such as `mqtt` or `devices`.
  */
-import type { GuessLimit, LoginAttempt } from '../../../cluster/access/guess-limit.js';
-import { readField } from '../../../base/errors.js';
-import type { Authenticate, ConnectAttempt } from './device.js';
+import type { GuessLimit, LoginAttempt } from '../../../cluster/access/guess-limit.ts';
+import { readField } from '../../../base/errors.ts';
+import type { Authenticate, ConnectAttempt } from './device.ts';
 
 /**
  * Refusal of a throttled login. The reason is `unavailable`, so that the client retries later and does not conclude

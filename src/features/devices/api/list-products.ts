@@ -1,12 +1,12 @@
-import { parseYaml } from '../../../config/yaml.js';
-import { readField } from '../../../base/errors.js';
-import { finishNow } from '../../../base/time/slices.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import type { ResourceInfo } from '../../../state/resources/api.js';
-import { get } from '../../../state/resources/api/resource-changes.js';
-import { readProductInSlices } from '../models/read-product.js';
-import { productsWire } from '../operations.js';
-import type { ProductModel } from './product.js';
+import { parseYaml } from '../../../config/yaml.ts';
+import { readField } from '../../../base/errors.ts';
+import { finishNow } from '../../../base/time/slices.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import type { ResourceInfo } from '../../../state/resources/api.ts';
+import { get } from '../../../state/resources/api/resource-changes.ts';
+import { readProductInSlices } from '../models/read-product.ts';
+import { productsWire } from '../operations.ts';
+import type { ProductModel } from './product.ts';
 
 /**
  * Lists the products that a CLI command may see. If no node serves devices yet, they are read from the product

@@ -1,5 +1,5 @@
-import { perNode } from '../../../host/host-of.js';
-import type { DeviceMessage, DeviceRef } from './device.js';
+import { perNode } from '../../../host/host-of.ts';
+import type { DeviceMessage, DeviceRef } from './device.ts';
 
 /**
  * Hooks through which firmware rollouts influence the device code, which cannot import them. Each hook is unset while

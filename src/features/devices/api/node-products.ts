@@ -1,6 +1,6 @@
-import { Listeners, type Unlisten } from '../../../base/listeners.js';
-import type { Product } from './product.js';
-import { perNode } from '../../../host/host-of.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.ts';
+import type { Product } from './product.ts';
+import { perNode } from '../../../host/host-of.ts';
 
 /** The product table of a node. It is empty until a resource or a file adds a product, and loads no other modules. */
 export const productsOf = perNode('products', () => new Products());

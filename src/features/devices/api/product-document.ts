@@ -1,9 +1,9 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import type { ResourceDocument } from '../../../host/resource-kind.js';
-import { readProductInSlices } from '../models/read-product.js';
-import { locateError } from '../products/yaml-documents.js';
-import type { ProductModel } from './product.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { ResourceDocument } from '../../../host/resource-kind.ts';
+import { readProductInSlices } from '../models/read-product.ts';
+import { locateError } from '../products/yaml-documents.ts';
+import type { ProductModel } from './product.ts';
 
 /**
  * Parses the YAML document that defines a product, which is a kind of device. Throws if it is invalid. This is a

@@ -4,15 +4,15 @@
  * list of `TopicOwner`s, such as the topic `meters/{device}/data` for the device `meter/{device}`. Brokers advertise
  * their lists through a service, and all nodes cache them.
  */
-import { deviceLevels } from '../../../cluster/access/device-topics.js';
-import { type TopicOwner, TopicOwners } from '../../../cluster/access/topic-owners.js';
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { hashText } from '../../../base/hash.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { every } from '../../../base/time/every.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import type { DeviceProtocol } from './device.js';
+import { deviceLevels } from '../../../cluster/access/device-topics.ts';
+import { type TopicOwner, TopicOwners } from '../../../cluster/access/topic-owners.ts';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { every } from '../../../base/time/every.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import type { DeviceProtocol } from './device.ts';
 
 /**
  * Lists the topics that a broker's protocol declares. Empty for the plain JSON protocol, whose topics every node knows.

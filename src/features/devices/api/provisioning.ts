@@ -2,19 +2,19 @@
  * Adds provisioning to the logins of devices. A new device presents the shared secret of its product once, and is
  * issued a password of its own. The code calls that enrolment.
  */
-import { findTenant } from '../../../base/tenant-names.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { findName, nameToRef } from '../directory/device-name.js';
-import type { Provisioner } from '../provisioning/provisioner.js';
-import type { Authenticate } from './device.js';
-import { isHook, loadDevices } from './directory.js';
-import { productsOf } from './node-products.js';
-import { refuseRevoked } from './refuse-revoked.js';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { findName, nameToRef } from '../directory/device-name.ts';
+import type { Provisioner } from '../provisioning/provisioner.ts';
+import type { Authenticate } from './device.ts';
+import { isHook, loadDevices } from './directory.ts';
+import { productsOf } from './node-products.ts';
+import { refuseRevoked } from './refuse-revoked.ts';
 
 /** Imports the provisioner lazily, so that only a node that receives a provisioning request loads its code. */
 export async function loadProvisioner(node: HostNode): Promise<Provisioner> {
-  const module = await hostOf(node).keep('code of provisioning', () => import('../provisioning/provisioner.js'));
+  const module = await hostOf(node).keep('code of provisioning', () => import('../provisioning/provisioner.ts'));
   return new module.Provisioner(node, await loadDevices(node));
 }
 

@@ -1,8 +1,8 @@
-import { errorText, readField, withoutCode } from '../../../base/errors.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { findName } from '../directory/device-name.js';
-import { listWire } from '../operations.js';
-import { findDisplayName } from './display-name.js';
+import { errorText, readField, withoutCode } from '../../../base/errors.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { findName } from '../directory/device-name.ts';
+import { listWire } from '../operations.ts';
+import { findDisplayName } from './display-name.ts';
 
 /**
  * Fetches the display names of up to 1,000 devices for CLI output. The output is correct without them, so a failure

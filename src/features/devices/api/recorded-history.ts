@@ -1,5 +1,5 @@
-import type { ExtensionPoint } from '../../../host/feature.js';
-import type { ReadDeviceHistory } from '../api.js';
+import type { ExtensionPoint } from '../../../host/feature.ts';
+import type { ReadDeviceHistory } from '../api.ts';
 
 /** Operations that the `history` feature provides to the devices feature. */
 export interface RecordedHistory {

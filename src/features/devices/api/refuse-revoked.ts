@@ -1,7 +1,7 @@
-import { readField } from '../../../base/errors.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { Authenticate } from './device.js';
-import { deviceRevocationsOf, isHook } from './directory.js';
+import { readField } from '../../../base/errors.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { Authenticate } from './device.ts';
+import { deviceRevocationsOf, isHook } from './directory.ts';
 
 /**
  * Wraps `authenticate` to close a race with revocations. A revocation happens when a device gets a new secret, is

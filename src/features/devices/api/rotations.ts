@@ -1,5 +1,5 @@
-import type { Duration } from '../../../config/units.js';
-import type { DeviceRef } from './device.js';
+import type { Duration } from '../../../config/units.ts';
+import type { DeviceRef } from './device.ts';
 
 /**
  * Replaces secrets without locking out the devices that still have the old ones. Both methods reject with

@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import type { ConnectAttempt, DeviceClient, DeviceRef, TransportMessage } from './device.js';
-import type { LoginPass } from './login-pass.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { ConnectAttempt, DeviceClient, DeviceRef, TransportMessage } from './device.ts';
+import type { LoginPass } from './login-pass.ts';
 
 /**
  * Decides how to respond to the CONNECT of each MQTT client: who the client is, which session it gets and which

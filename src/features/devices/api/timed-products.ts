@@ -2,9 +2,9 @@
  * Lets every node know the products whose reports carry their own timestamp because a profile, which is a device
  * protocol written in YAML, parses it. The checks of rules need this, and the profile may run on another node.
  */
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf, perNode } from '../../../host/host-of.js';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf, perNode } from '../../../host/host-of.ts';
 
 /**
  * The service that advertises such a product. Each instance has one product in its tags, so every node knows them

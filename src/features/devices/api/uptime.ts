@@ -1,14 +1,14 @@
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { WarningLog } from '../../../base/warning-log.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { onGrid } from '../../../base/time/grid.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
-import { readinessOf } from '../../../host/readiness.js';
-import { type Span, UptimeSpans } from '../machine/uptime-spans.js';
-import { reconnectGraceMs } from './machine/reconnect-grace.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import { WarningLog } from '../../../base/warning-log.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { onGrid } from '../../../base/time/grid.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { readinessOf } from '../../../host/readiness.ts';
+import { type Span, UptimeSpans } from '../machine/uptime-spans.ts';
+import { reconnectGraceMs } from './machine/reconnect-grace.ts';
 
 /**
  * Tracks when the cluster was listening for devices. Timeouts that wait for a device, such as offline alarms, are

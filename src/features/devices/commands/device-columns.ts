@@ -2,7 +2,7 @@
  * Recognizes the columns of a CSV file or spreadsheet for `device import` by their titles, so that files from other
  * platforms can be imported as they are. For example, `Serial No.` becomes the id and `Passwort` a secret.
  */
-import { findJsonName } from './device-cells.js';
+import { findJsonName } from './device-cells.ts';
 
 /**
  * The meaning of a column. `key` is the name of a label, setting or secret, and is empty for other fields. The field

@@ -1,6 +1,6 @@
 import pc from 'picocolors';
-import { toJson } from '../../../base/plain-json.js';
-import { timeToText } from '../../../base/date-text.js';
+import { toJson } from '../../../base/plain-json.ts';
+import { timeToText } from '../../../base/date-text.ts';
 import type {
   DeviceCommandOutcome,
   DeviceInfo,
@@ -8,10 +8,10 @@ import type {
   DeviceStatus,
   DeviceValues,
   WantedValues,
-} from '../api.js';
-import { findDisplayName, listOtherLabels } from '../api/display-name.js';
-import type { ProductModel } from '../api/product.js';
-import { escapeControls } from '../../../base/log-text.js';
+} from '../api.ts';
+import { findDisplayName, listOtherLabels } from '../api/display-name.ts';
+import type { ProductModel } from '../api/product.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 
 const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown: pc.dim };
 

@@ -1,10 +1,10 @@
-import { escapeControls } from '../../../base/log-text.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { isLongInteger } from '../../../base/parse-json.js';
-import type { ExportedDevice } from '../api.js';
-import { nameToRef } from '../directory/device-name.js';
-import { isRounded, jsonSuffix, protectCell, restTitle } from './device-cells.js';
-import { findColumns } from './device-columns.js';
+import { escapeControls } from '../../../base/log-text.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { isLongInteger } from '../../../base/parse-json.ts';
+import type { ExportedDevice } from '../api.ts';
+import { nameToRef } from '../directory/device-name.ts';
+import { isRounded, jsonSuffix, protectCell, restTitle } from './device-cells.ts';
+import { findColumns } from './device-columns.ts';
 
 /** Maximum number of label columns, and of setting columns. Further names go into the last column, as JSON. */
 const columnsMax = 200;

@@ -1,11 +1,11 @@
 import { createWriteStream } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { createProgress } from '../../../host/commands/progress.js';
-import type { ExportedDevice } from '../api.js';
-import { DeviceTable, toJsonLine } from './device-table.js';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { createProgress } from '../../../host/commands/progress.ts';
+import type { ExportedDevice } from '../api.ts';
+import { DeviceTable, toJsonLine } from './device-table.ts';
 
 /** Flags of `scalebus device export`. */
 export interface ExportFlags {

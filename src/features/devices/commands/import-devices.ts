@@ -3,26 +3,26 @@
  * row to the directory, and prints errors and warnings with their line numbers.
  */
 import { readFile } from 'node:fs/promises';
-import { Spellings } from '../../../config/spellings.js';
-import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../base/errors.js';
-import { escapeControls } from '../../../base/log-text.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { bytesToText } from '../../../base/text.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { createProgress } from '../../../host/commands/progress.js';
-import { isWorkbook, readSheet, sheetToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';
-import type { DeviceEntry, DevicePutTrial } from '../api.js';
-import type { ProductModel } from '../api/product.js';
-import { tenantFullMessage } from '../directory/registrations.js';
-import { columnsToText } from './device-columns.js';
+import { Spellings } from '../../../config/spellings.ts';
+import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../base/errors.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { bytesToText } from '../../../base/text.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { createProgress } from '../../../host/commands/progress.ts';
+import { isWorkbook, readSheet, sheetToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.ts';
+import type { DeviceEntry, DevicePutTrial } from '../api.ts';
+import type { ProductModel } from '../api/product.ts';
+import { tenantFullMessage } from '../directory/registrations.ts';
+import { columnsToText } from './device-columns.ts';
 import {
   type DeviceFile,
   type DeviceFileOptions,
   type DeviceRow,
   hasDeviceHeader,
   readDeviceFile,
-} from './read-device-file.js';
-import { SettingTypoDetector } from './setting-cells.js';
+} from './read-device-file.ts';
+import { SettingTypoDetector } from './setting-cells.ts';
 
 /** Flags of `scalebus device import`, and the products of the cluster. */
 export interface ImportFlags {

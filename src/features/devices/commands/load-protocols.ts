@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../base/errors.js';
-import { findExportedProtocol, isModuleName } from '../api/document-protocol.js';
-import { loadDeviceProtocol, type ProtocolSource } from '../products/load-protocol.js';
-import type { DeviceProtocol } from '../api/device.js';
-import { importModule } from '../../../host/commands/import-module.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findExportedProtocol, isModuleName } from '../api/document-protocol.ts';
+import { loadDeviceProtocol, type ProtocolSource } from '../products/load-protocol.ts';
+import type { DeviceProtocol } from '../api/device.ts';
+import { importModule } from '../../../host/commands/import-module.ts';
 
 /** Combines the built-in protocols, profiles and modules named on a command line into one protocol. */
 export async function loadProtocols(

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
 
 /** Prints the result of `device rm`. A history can outlive the record of its device. */
 export function printRemoval(

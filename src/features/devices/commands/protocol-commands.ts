@@ -1,12 +1,12 @@
-import { optionError } from '../../../base/option-checks.js';
-import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
-import { fields } from '../../../config/kinds.js';
-import { defineGroup, defineLocalCommand } from '../../../host/commands/command.js';
-import { flag, json, optional, repeated, required } from '../../../host/operations/inputs.js';
-import { defineOperation } from '../../../host/operations/operation.js';
+import { optionError } from '../../../base/option-checks.ts';
+import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.ts';
+import { fields } from '../../../config/kinds.ts';
+import { defineGroup, defineLocalCommand } from '../../../host/commands/command.ts';
+import { flag, json, optional, repeated, required } from '../../../host/operations/inputs.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
 
 const loadProfiles = async (): Promise<ReadonlyMap<string, string>> =>
-  (await import('../profiles/built-in-profiles.js')).builtInProfiles;
+  (await import('../profiles/built-in-profiles.ts')).builtInProfiles;
 
 /** CLI and HTTP operations for protocols and products. They do not need the device directory. */
 export const protocolOperations = [
@@ -27,7 +27,7 @@ export const protocolOperations = [
     }),
     whyNoEndpoint: 'It loads a JavaScript module. It needs no node.',
     run: async (work, input) => {
-      const { tryProtocol } = await import('./try-protocol.js');
+      const { tryProtocol } = await import('./try-protocol.ts');
       if (!(await tryProtocol(work, input.protocol, input))) throw new CommandFailure(exitCodes.failed);
     },
   }),
@@ -57,7 +57,7 @@ export const protocolOperations = [
     audit: false,
     // A source that has `text` is never read from disk, so `file` is only a name here.
     handleHttp: async ({ name = '', text }, { clock }) =>
-      (await import('../products/product-files.js')).readSentProducts(clock, { file: name || 'product', text }),
+      (await import('../products/product-files.ts')).readSentProducts(clock, { file: name || 'product', text }),
     commands: ['product show'],
   }),
   defineLocalCommand({
@@ -65,7 +65,7 @@ export const protocolOperations = [
     summary: 'check a model of scalebus, JetLinks, Aliyun or DTDL, and print it as a resource',
     run: async ({ terminal }, { file }) => {
       const [{ readProductFiles }, { stringify }] = [
-        await import('../products/product-files.js'),
+        await import('../products/product-files.ts'),
         await import('yaml'),
       ];
       const models = await readProductFiles([file], (warning) => terminal.note(warning));

@@ -4,20 +4,20 @@
  * values that a spreadsheet has damaged, such as a long id that was rounded to `1.23E+14`.
  */
 import { CsvError, parse } from 'csv-parse/sync';
-import { dataDepthMax } from '../../../base/data.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import { checkOptionNames, describeGiven, withoutUndefined } from '../../../base/option-checks.js';
-import { parseExactJson } from '../../../base/parse-json.js';
-import { isRecord } from '../../../config/field-errors.js';
-import { checkCells, createTableDecoder, isFillerRow, isTotalCaption } from '../../../config/table-text.js';
-import { checkEntry } from '../directory/device-entry.js';
-import { toName } from '../directory/device-name.js';
-import type { DeviceEntry } from '../api.js';
-import type { ProductModel, ValueModel } from '../api/product.js';
-import { isRounded, restTitle, unprotectCell } from './device-cells.js';
-import { type Column, findColumns } from './device-columns.js';
-import { checkUnambiguousNumber, SettingFormats, withSettings } from './setting-cells.js';
+import { dataDepthMax } from '../../../base/data.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import { checkOptionNames, describeGiven, withoutUndefined } from '../../../base/option-checks.ts';
+import { parseExactJson } from '../../../base/parse-json.ts';
+import { isRecord } from '../../../config/field-errors.ts';
+import { checkCells, createTableDecoder, isFillerRow, isTotalCaption } from '../../../config/table-text.ts';
+import { checkEntry } from '../directory/device-entry.ts';
+import { toName } from '../directory/device-name.ts';
+import type { DeviceEntry } from '../api.ts';
+import type { ProductModel, ValueModel } from '../api/product.ts';
+import { isRounded, restTitle, unprotectCell } from './device-cells.ts';
+import { type Column, findColumns } from './device-columns.ts';
+import { checkUnambiguousNumber, SettingFormats, withSettings } from './setting-cells.ts';
 
 /** A parsed row of a device file, or the reason why it is invalid. `line` is the line on which the row begins. */
 export type DeviceRow = { readonly line: number } & (

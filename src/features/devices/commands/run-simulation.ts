@@ -1,22 +1,22 @@
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
-import type { Resolved } from '../../../config/field.js';
-import { onAbort } from '../../../base/abort-listener.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { escapeControls } from '../../../base/log-text.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { every } from '../../../base/time/every.js';
-import type { NodeCommandRuntime, CommandRuntime } from '../../../host/commands/command.js';
-import { NodeClock } from '../../../io/nodejs/node-clock.js';
-import type { ProductModel } from '../api/product.js';
-import { nameToRef, refToName } from '../directory/device-name.js';
-import { listNames } from '../models/value-check.js';
-import { productsWire } from '../operations.js';
-import type { DeviceSimulation, SimulationStats } from '../simulated/device-simulation.js';
-import type { SimulatedEvent } from '../simulated/machine/device-plan.js';
-import type { simulationFlags } from '../simulated/options.js';
-import { readOneProduct, startSimulation } from '../simulated/start-simulation.js';
-import { openDeviceFile } from './import-devices.js';
+import type { Resolved } from '../../../config/field.ts';
+import { onAbort } from '../../../base/abort-listener.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { every } from '../../../base/time/every.ts';
+import type { NodeCommandRuntime, CommandRuntime } from '../../../host/commands/command.ts';
+import { NodeClock } from '../../../io/nodejs/node-clock.ts';
+import type { ProductModel } from '../api/product.ts';
+import { nameToRef, refToName } from '../directory/device-name.ts';
+import { listNames } from '../models/value-check.ts';
+import { productsWire } from '../operations.ts';
+import type { DeviceSimulation, SimulationStats } from '../simulated/device-simulation.ts';
+import type { SimulatedEvent } from '../simulated/machine/device-plan.ts';
+import type { simulationFlags } from '../simulated/options.ts';
+import { readOneProduct, startSimulation } from '../simulated/start-simulation.ts';
+import { openDeviceFile } from './import-devices.ts';
 
 /** The argument and the flags of `scalebus simulate`. */
 export interface SimulateInput extends Resolved<typeof simulationFlags> {

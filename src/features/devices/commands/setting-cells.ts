@@ -3,15 +3,15 @@
  * type and a unit. This file matches column titles to them, parses numbers and dates in local formats, and warns of
  * likely typos in settings that have no declared type.
  */
-import { DateColumn } from '../../../config/table-dates.js';
-import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
-import { ClusterError } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import type { DeviceEntry } from '../api.js';
-import type { ProductModel, ValueModel } from '../api/product.js';
-import { unitToText } from '../api/unit-text.js';
-import { isRounded } from './device-cells.js';
-import type { Column } from './device-columns.js';
+import { DateColumn } from '../../../config/table-dates.ts';
+import { type NumberHints, TableNumbers } from '../../../config/table-numbers.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import type { DeviceEntry } from '../api.ts';
+import type { ProductModel, ValueModel } from '../api/product.ts';
+import { unitToText } from '../api/unit-text.ts';
+import { isRounded } from './device-cells.ts';
+import type { Column } from './device-columns.ts';
 
 /**
  * Turns each column into a setting if its title matches the name or title of a setting that the product declares. The

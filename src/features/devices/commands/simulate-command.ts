@@ -1,7 +1,7 @@
-import { duration, fields, path } from '../../../config/kinds.js';
-import { defineNodeCommand } from '../../../host/commands/command.js';
-import { flag } from '../../../host/operations/inputs.js';
-import { simulationFlags } from '../simulated/options.js';
+import { duration, fields, path } from '../../../config/kinds.ts';
+import { defineNodeCommand } from '../../../host/commands/command.ts';
+import { flag } from '../../../host/operations/inputs.ts';
+import { simulationFlags } from '../simulated/options.ts';
 
 /** The `scalebus simulate` command. Only the CLI loads this file, never a node. */
 export const simulateCommand = defineNodeCommand({
@@ -15,5 +15,5 @@ export const simulateCommand = defineNodeCommand({
     ca: flag('--ca <FILE>', 'CA certificate for verifying brokers and downloads', path()),
   }),
   whyNoEndpoint: 'It runs devices on this machine, as clients of a broker.',
-  run: async (work, input) => (await import('./run-simulation.js')).runSimulation(work, input),
+  run: async (work, input) => (await import('./run-simulation.ts')).runSimulation(work, input),
 });

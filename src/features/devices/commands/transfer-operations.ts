@@ -6,22 +6,22 @@
  * command, which calls the methods itself.
  */
 
-import { call, type MethodDefinition } from '../../../cluster/rpc/contract.js';
-import { choice, fields, path } from '../../../config/kinds.js';
-import { readField } from '../../../base/errors.js';
-import { defineCommand } from '../../../host/commands/command.js';
-import { flag, optional, required, toggle, uncheckedFields } from '../../../host/operations/inputs.js';
-import type { OperationRequest } from '../../../host/operations/operation-request.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import { page } from '../../../host/operations/paging.js';
-import { unchanged } from '../../../host/operations/tenant-call.js';
-import { type BuiltInService, defineWire, idempotent, type Wire } from '../../../host/operations/wire.js';
-import type { DeviceEntry, DeviceInfo, DevicePage, DevicePutTrial, DeviceQuery, ExportedDevices } from '../api.js';
-import type { ProductModel } from '../api/product.js';
-import { withCallerScope, type Scoped, toFilter } from '../caller-scope.js';
-import { exportEntries, pageToExport } from '../export-entries.js';
-import { anyState, filter, labels, product, stateFlag } from '../operation-inputs.js';
-import { toClusterEntry } from '../tenant-calls.js';
+import { call, type MethodDefinition } from '../../../cluster/rpc/contract.ts';
+import { choice, fields, path } from '../../../config/kinds.ts';
+import { readField } from '../../../base/errors.ts';
+import { defineCommand } from '../../../host/commands/command.ts';
+import { flag, optional, required, toggle, uncheckedFields } from '../../../host/operations/inputs.ts';
+import type { OperationRequest } from '../../../host/operations/operation-request.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import { page } from '../../../host/operations/paging.ts';
+import { unchanged } from '../../../host/operations/tenant-call.ts';
+import { type BuiltInService, defineWire, idempotent, type Wire } from '../../../host/operations/wire.ts';
+import type { DeviceEntry, DeviceInfo, DevicePage, DevicePutTrial, DeviceQuery, ExportedDevices } from '../api.ts';
+import type { ProductModel } from '../api/product.ts';
+import { withCallerScope, type Scoped, toFilter } from '../caller-scope.ts';
+import { exportEntries, pageToExport } from '../export-entries.ts';
+import { anyState, filter, labels, product, stateFlag } from '../operation-inputs.ts';
+import { toClusterEntry } from '../tenant-calls.ts';
 
 type Call<Input, Output> = Wire<MethodDefinition<'call', Input, Output>>;
 type Put = Scoped<{ readonly device: string; readonly entry?: DeviceEntry }>;
@@ -78,7 +78,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
           throw error;
         });
         const importOptions = { ...flags, products };
-        const { importDevices, dryRunImport } = await import('./import-devices.js');
+        const { importDevices, dryRunImport } = await import('./import-devices.ts');
         if (dryRun) await dryRunImport(work, file, importOptions, (row) => work.call(tryPut, row));
         else await importDevices(work, file, importOptions, (row) => work.call(wires.put, row));
       },
@@ -131,7 +131,7 @@ function createExport({ list }: TransferWires) {
         out: flag('--out <FILE>', 'write this file instead of the standard output', path()),
       }),
       run: async (work, { format, out, ...selection }) => {
-        const { exportDevices } = await import('./export-devices.js');
+        const { exportDevices } = await import('./export-devices.ts');
         await exportDevices(work, { format, out }, () => exportEntries((query) => work.call(list, query), selection));
       },
     }),

@@ -1,14 +1,14 @@
-import { base64ToBytes } from '../../../base/base64.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { optionError } from '../../../base/option-checks.js';
-import { toJson } from '../../../base/plain-json.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { GuardedProtocol } from '../gateway/guarded-protocol.js';
-import { CheckedProduct } from '../models/checked-product.js';
-import { hexToBytes } from '../../../expression/built-in-functions.js';
-import { silentLogger } from '../../../base/logger.js';
-import { Framer } from '../network/framing/framer.js';
-import { readProductFiles } from '../products/product-files.js';
+import { base64ToBytes } from '../../../base/base64.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { GuardedProtocol } from '../gateway/guarded-protocol.ts';
+import { CheckedProduct } from '../models/checked-product.ts';
+import { hexToBytes } from '../../../expression/built-in-functions.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { Framer } from '../network/framing/framer.ts';
+import { readProductFiles } from '../products/product-files.ts';
 import type {
   DecodedItem,
   DeviceClient,
@@ -16,12 +16,12 @@ import type {
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
-} from '../api/device.js';
-import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { findEpochMs } from '../../../base/time/epoch.js';
-import type { Checked, Product } from '../api/product.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { loadProtocols } from './load-protocols.js';
+} from '../api/device.ts';
+import { noMetrics } from '../../../io/metrics/no-metrics.ts';
+import { findEpochMs } from '../../../base/time/epoch.ts';
+import type { Checked, Product } from '../api/product.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { loadProtocols } from './load-protocols.ts';
 
 /**
  * A flag whose position on the command line matters: a topic or a message. `typed` lists the flags in the order in

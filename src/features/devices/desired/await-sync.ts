@@ -3,13 +3,13 @@
  * they report them. Its target is one device, a product or a label. With `--wait`, the command follows the devices
  * until they have the values.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import type { DeviceFilter, DeviceState, WantedState } from '../api.js';
-import { nameToRef } from '../directory/device-name.js';
-import type { Values } from './machine/desired-spec.js';
-import { toTarget } from './desired-checks.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import type { DeviceFilter, DeviceState, WantedState } from '../api.ts';
+import { nameToRef } from '../directory/device-name.ts';
+import type { Values } from './machine/desired-spec.ts';
+import { toTarget } from './desired-checks.ts';
 
 type Count = (filter: DeviceFilter) => Promise<Readonly<Record<DeviceState, number>>>;
 

@@ -1,20 +1,20 @@
-import { isLabelSelector, selects } from '../../../cluster/access/scope.js';
-import { sameBytes } from '../../../base/bytes.js';
-import { hashText } from '../../../base/hash.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { TurnBudget } from '../../../base/time/turn-budget.js';
-import type { WantedValues, WantOptions } from '../api.js';
-import type { Product } from '../api/product.js';
-import { fitsLimits, sizeOfValue } from '../directory/activity.js';
-import { nameToRef } from '../directory/device-name.js';
-import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js';
-import type { DirectoryContext } from '../directory/directory-context.js';
-import { bytesPerDevice } from '../directory/directory-budget.js';
-import type { Goal } from './machine/device-sync.js';
-import { hasValues, emptySpec, optionsOf, type DesiredSpec } from './machine/desired-spec.js';
-import { hasProperty } from './desired-checks.js';
-import { isTombstone, type DesiredRows } from './desired-table.js';
+import { isLabelSelector, selects } from '../../../cluster/access/scope.ts';
+import { sameBytes } from '../../../base/bytes.ts';
+import { hashText } from '../../../base/hash.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { TurnBudget } from '../../../base/time/turn-budget.ts';
+import type { WantedValues, WantOptions } from '../api.ts';
+import type { Product } from '../api/product.ts';
+import { fitsLimits, sizeOfValue } from '../directory/activity.ts';
+import { nameToRef } from '../directory/device-name.ts';
+import type { DeviceRecord, DirectoryWire } from '../directory/device-record.ts';
+import type { DirectoryContext } from '../directory/directory-context.ts';
+import { bytesPerDevice } from '../directory/directory-budget.ts';
+import type { Goal } from './machine/device-sync.ts';
+import { hasValues, emptySpec, optionsOf, type DesiredSpec } from './machine/desired-spec.ts';
+import { hasProperty } from './desired-checks.ts';
+import { isTombstone, type DesiredRows } from './desired-table.ts';
 
 /** Desired values that apply to a device: its own, or those of one of its labels or of its product. */
 interface Layer {

@@ -2,18 +2,18 @@
  * Validates the input of `devices.want`, which sets desired values: the values that the cluster writes to devices until
  * they report them.
  */
-import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findJsonError } from '../../../base/json-data.js';
-import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../base/option-checks.js';
-import { findTenant, toOwnName } from '../../../base/tenant-names.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { WantOptions } from '../api.js';
-import type { Products } from '../api/node-products.js';
-import type { Product } from '../api/product.js';
-import { isSmall } from '../directory/activity.js';
-import { findName, nameToRef } from '../directory/device-name.js';
-import type { Values, DesiredSpec, DesiredChange } from './machine/desired-spec.js';
+import { isLabelSelector } from '../../../cluster/access/scope.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findJsonError } from '../../../base/json-data.ts';
+import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../base/option-checks.ts';
+import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { WantOptions } from '../api.ts';
+import type { Products } from '../api/node-products.ts';
+import type { Product } from '../api/product.ts';
+import { isSmall } from '../directory/activity.ts';
+import { findName, nameToRef } from '../directory/device-name.ts';
+import type { Values, DesiredSpec, DesiredChange } from './machine/desired-spec.ts';
 
 /** The device, product or label to which desired values apply. `name` is `product/id`, `product/*` or `label=value`. */
 export interface Target {

@@ -1,20 +1,20 @@
-import type { ServiceInstance } from '../../../cluster/rpc/api.js';
-import { call } from '../../../cluster/rpc/contract.js';
-import { choice, duration, fields, number } from '../../../config/kinds.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { defineCommand } from '../../../host/commands/command.js';
-import { flag, optional, required, unchecked } from '../../../host/operations/inputs.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import { readName, unchanged } from '../../../host/operations/tenant-call.js';
-import { defineWire, idempotent } from '../../../host/operations/wire.js';
-import type { WantedValues, WantOptions } from '../api.js';
-import { callInScope, withCallerScope, type Scoped } from '../caller-scope.js';
-import { desiredValuesToLine } from '../commands/device-lines.js';
-import { findWithDesiredState } from '../legacy-routing.js';
-import { count, service } from '../operation-inputs.js';
-import { toClusterScope } from '../tenant-calls.js';
+import type { ServiceInstance } from '../../../cluster/rpc/api.ts';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { choice, duration, fields, number } from '../../../config/kinds.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { defineCommand } from '../../../host/commands/command.ts';
+import { flag, optional, required, unchecked } from '../../../host/operations/inputs.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import { readName, unchanged } from '../../../host/operations/tenant-call.ts';
+import { defineWire, idempotent } from '../../../host/operations/wire.ts';
+import type { WantedValues, WantOptions } from '../api.ts';
+import { callInScope, withCallerScope, type Scoped } from '../caller-scope.ts';
+import { desiredValuesToLine } from '../commands/device-lines.ts';
+import { findWithDesiredState } from '../legacy-routing.ts';
+import { count, service } from '../operation-inputs.ts';
+import { toClusterScope } from '../tenant-calls.ts';
 
 type SetInput = WantOptions & { readonly target: string; readonly values: Readonly<Record<string, unknown>> };
 /** Input of the list operation. `tenant` selects whose products and labels are listed. */
@@ -78,7 +78,7 @@ export const desiredOperations = [
       waitMs: flag('--wait <DURATION>', 'show progress until no device is pending, at most this long', duration()),
     }),
     run: async (work, { target, values, waitMs, ...wantOptions }) => {
-      const { toValues, awaitSync, unlistedToLine } = await import('./await-sync.js');
+      const { toValues, awaitSync, unlistedToLine } = await import('./await-sync.ts');
       const desired = await work.call(setWire, {
         target,
         values: toValues(work.toValue(values)),

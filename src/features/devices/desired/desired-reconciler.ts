@@ -1,17 +1,17 @@
-import { Alarm } from '../../../base/time/alarm.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
-import type { DeviceWanted } from '../api.js';
-import type { DeviceRecord } from '../directory/device-record.js';
-import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
-import type { DirectoryOwner } from '../directory/directory-owner.js';
-import type { Holders } from '../directory/holders.js';
-import type { OwnedRecords, DesiredStateUpdater } from '../directory/owned-records.js';
-import { devicesPerTurn } from '../directory/directory-budget.js';
-import type { DesiredCache } from './desired-cache.js';
-import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
-import { DueNames } from './machine/due-names.js';
-import { type Reviewed, DesiredWriter } from './desired-writer.js';
+import { Alarm } from '../../../base/time/alarm.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.ts';
+import type { DeviceWanted } from '../api.ts';
+import type { DeviceRecord } from '../directory/device-record.ts';
+import { type DirectoryContext, reportRetry } from '../directory/directory-context.ts';
+import type { DirectoryOwner } from '../directory/directory-owner.ts';
+import type { Holders } from '../directory/holders.ts';
+import type { OwnedRecords, DesiredStateUpdater } from '../directory/owned-records.ts';
+import { devicesPerTurn } from '../directory/directory-budget.ts';
+import type { DesiredCache } from './desired-cache.ts';
+import { type PlannedWrite, reviewSync } from './machine/device-sync.ts';
+import { DueNames } from './machine/due-names.ts';
+import { type Reviewed, DesiredWriter } from './desired-writer.ts';
 
 /**
  * Bounds on the memory that one node uses, however many devices are pending: concurrent writes (`writesMax`), queued

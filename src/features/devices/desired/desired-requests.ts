@@ -1,6 +1,6 @@
-import type { FeatureHost } from '../../../host/feature.js';
-import type { DeviceServices } from '../api/device-services.js';
-import { loadDevices } from '../api/directory.js';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { DeviceServices } from '../api/device-services.ts';
+import { loadDevices } from '../api/directory.ts';
 
 /**
  * Returns the handler for a device's request for its desired values, which are the values that the device should have.

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import type { WantedValues, WantOptions } from '../api.js';
-import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import type { WantedValues, WantOptions } from '../api.ts';
+import { type DirectoryContext, reportRetry } from '../directory/directory-context.ts';
 
 /**
  * The name under which the cluster replicates the table with the desired values of products and labels. (Placement, the

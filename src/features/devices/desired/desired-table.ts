@@ -1,23 +1,23 @@
-import { sameBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { hashBytes, hashText } from '../../../base/hash.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { cautiousMs } from '../../../base/time/cautious-time.js';
-import type { CallResult, OwnedCall, PlacedRole, RecordSide } from '../../../state/placement/api.js';
-import type { DirectoryWire } from '../directory/device-record.js';
-import type { DirectoryContext } from '../directory/directory-context.js';
-import type { OwnerDeps } from '../directory/directory-owner.js';
-import { forgetS } from '../directory/record-sweeper.js';
-import { Rounds } from '../directory/rounds.js';
+import { sameBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { hashBytes, hashText } from '../../../base/hash.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { cautiousMs } from '../../../base/time/cautious-time.ts';
+import type { CallResult, OwnedCall, PlacedRole, RecordSide } from '../../../state/placement/api.ts';
+import type { DirectoryWire } from '../directory/device-record.ts';
+import type { DirectoryContext } from '../directory/directory-context.ts';
+import type { OwnerDeps } from '../directory/directory-owner.ts';
+import { forgetS } from '../directory/record-sweeper.ts';
+import { Rounds } from '../directory/rounds.ts';
 import {
   applyDesiredChange,
   hasValues,
   emptySpec,
   type DesiredSpec,
   type DesiredChange,
-} from './machine/desired-spec.js';
-import { desiredRole } from './desired-state-loader.js';
-import { checkSize } from './desired-checks.js';
+} from './machine/desired-spec.ts';
+import { desiredRole } from './desired-state-loader.ts';
+import { checkSize } from './desired-checks.ts';
 
 /** Rows of the table: a target and its encoded desired values. */
 export type DesiredRows = readonly (readonly [target: string, spec: Uint8Array])[];

@@ -1,15 +1,15 @@
-import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
-import type { DeviceCommandOutcome } from '../api.js';
-import { canBeQueued, failure } from '../directory/command-outcome.js';
-import { CommandSender } from '../directory/command-sender.js';
-import type { DeviceRecord } from '../directory/device-record.js';
-import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
-import type { DirectoryOwner } from '../directory/directory-owner.js';
-import type { Holders } from '../directory/holders.js';
-import { beginNote } from '../directory/note-command.js';
-import type { Claim } from '../machine/presence.js';
-import { beginWrite, endWrite, type Goal, type Review, type WriteResult } from './machine/device-sync.js';
-import { optionsOf, type Values } from './machine/desired-spec.js';
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.ts';
+import type { DeviceCommandOutcome } from '../api.ts';
+import { canBeQueued, failure } from '../directory/command-outcome.ts';
+import { CommandSender } from '../directory/command-sender.ts';
+import type { DeviceRecord } from '../directory/device-record.ts';
+import { type DirectoryContext, reportRetry } from '../directory/directory-context.ts';
+import type { DirectoryOwner } from '../directory/directory-owner.ts';
+import type { Holders } from '../directory/holders.ts';
+import { beginNote } from '../directory/note-command.ts';
+import type { Claim } from '../machine/presence.ts';
+import { beginWrite, endWrite, type Goal, type Review, type WriteResult } from './machine/device-sync.ts';
+import { optionsOf, type Values } from './machine/desired-spec.ts';
 
 /**
  * The sync state of a device and the write that it needs, together with its goal: the merged desired values that apply

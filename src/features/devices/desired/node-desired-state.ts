@@ -1,14 +1,14 @@
-import { throwRefusal } from '../../../cluster/access/usage.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import type { WantedValues } from '../api.js';
-import { type Products, productsOf } from '../api/node-products.js';
-import type { DesiredStateCode, DesiredStateParts } from '../directory/node-devices.js';
-import { Rounds } from '../directory/rounds.js';
-import { DesiredCache } from './desired-cache.js';
+import { throwRefusal } from '../../../cluster/access/usage.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import { CounterMetrics } from '../../../io/metrics/counter-metrics.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { WantedValues } from '../api.ts';
+import { type Products, productsOf } from '../api/node-products.ts';
+import type { DesiredStateCode, DesiredStateParts } from '../directory/node-devices.ts';
+import { Rounds } from '../directory/rounds.ts';
+import { DesiredCache } from './desired-cache.ts';
 import {
   applyDesiredChange,
   hasValues,
@@ -16,9 +16,9 @@ import {
   type DesiredSpec,
   type DesiredChange,
   type Values,
-} from './machine/desired-spec.js';
-import type { DesiredRequest, RunningDesiredState } from './desired-state-loader.js';
-import { DesiredReconciler } from './desired-reconciler.js';
+} from './machine/desired-spec.ts';
+import type { DesiredRequest, RunningDesiredState } from './desired-state-loader.ts';
+import { DesiredReconciler } from './desired-reconciler.ts';
 import {
   checkByModels,
   checkNoNestedTenant,
@@ -27,9 +27,9 @@ import {
   type Target,
   toChange,
   toTarget,
-} from './desired-checks.js';
-import { DesiredTable } from './desired-table.js';
-import { deviceMetrics } from '../device-metrics.js';
+} from './desired-checks.ts';
+import { DesiredTable } from './desired-table.ts';
+import { deviceMetrics } from '../device-metrics.ts';
 
 /** Returns the code with which the device directory starts desired state. This file is imported on first use. */
 export function createExtension(host: FeatureHost): DesiredStateCode {

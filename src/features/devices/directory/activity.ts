@@ -3,9 +3,9 @@
  * Parts of it can be in the device's record, on the node with its connection, and in backups. The functions here merge
  * such parts, and enforce the size limits of one device.
  */
-import { mergeByPath } from '../../../base/value-paths.js';
-import type { DeviceLogEntry } from '../api.js';
-import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
+import { mergeByPath } from '../../../base/value-paths.ts';
+import type { DeviceLogEntry } from '../api.ts';
+import { isOlderValue, type ReportOrder } from '../api/machine/report-order.ts';
 
 /**
  * The latest value of a property. The code reads the tuple by index:

@@ -1,9 +1,9 @@
-import { Alarm } from '../../../base/time/alarm.js';
-import { reconnectGraceMs } from '../api/machine/reconnect-grace.js';
-import { isEndedByCluster } from '../machine/presence.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import type { AwaitedDevice, Holders } from './holders.js';
-import type { OwnedRecords } from './owned-records.js';
+import { Alarm } from '../../../base/time/alarm.ts';
+import { reconnectGraceMs } from '../api/machine/reconnect-grace.ts';
+import { isEndedByCluster } from '../machine/presence.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import type { AwaitedDevice, Holders } from './holders.ts';
+import type { OwnedRecords } from './owned-records.ts';
 
 /** How long a client may take to return. It is above the longest reconnect delay of common MQTT libraries. */
 const awaitMs = 300_000;

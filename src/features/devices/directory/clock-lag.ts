@@ -1,4 +1,4 @@
-import { liveLagMs } from '../api/machine/report-order.js';
+import { liveLagMs } from '../api/machine/report-order.ts';
 
 /**
  * If at least this many reports have the same lag over `steadyMsMin`, the device's clock is wrong. Other causes give no

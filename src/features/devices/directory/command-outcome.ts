@@ -10,9 +10,9 @@ import {
   markAsNotRun,
   readField,
   withoutCode,
-} from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.js';
+} from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.ts';
 
 export function failure(reason: DeviceCommandFailure, message: string): DeviceCommandOutcome & { status: 'failed' } {
   return { status: 'failed', reason, message };

@@ -1,12 +1,12 @@
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { Claim } from '../machine/presence.js';
-import type { DeviceCommandOutcome } from '../api.js';
-import { callErrorToOutcome, failure, isUnreachable } from './command-outcome.js';
-import { traceCommand } from './command-spans.js';
-import type { OutgoingCommand } from './device-record.js';
-import type { Holders } from './holders.js';
-import type { DirectoryContext } from './directory-context.js';
-import { requestOnBus } from './legacy-commands.js';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { Claim } from '../machine/presence.ts';
+import type { DeviceCommandOutcome } from '../api.ts';
+import { callErrorToOutcome, failure, isUnreachable } from './command-outcome.ts';
+import { traceCommand } from './command-spans.ts';
+import type { OutgoingCommand } from './device-record.ts';
+import type { Holders } from './holders.ts';
+import type { DirectoryContext } from './directory-context.ts';
+import { requestOnBus } from './legacy-commands.ts';
 
 /**
  * Routes a command to the node to which its device is connected, called its holder. Another node is tried only if the

@@ -1,9 +1,9 @@
-import { commandTopic } from '../api/device-topic.js';
-import type { DeviceCommandOutcome } from '../api.js';
-import { messagingAttributes, type Tracing } from '../../../io/metrics/tracing.js';
-import { failureToError } from './command-outcome.js';
-import { nameToRef } from './device-name.js';
-import type { OutgoingCommand } from './device-record.js';
+import { commandTopic } from '../api/device-topic.ts';
+import type { DeviceCommandOutcome } from '../api.ts';
+import { messagingAttributes, type Tracing } from '../../../io/metrics/tracing.ts';
+import { failureToError } from './command-outcome.ts';
+import { nameToRef } from './device-name.ts';
+import type { OutgoingCommand } from './device-record.ts';
 
 type PendingOutcome = Promise<DeviceCommandOutcome | undefined>;
 

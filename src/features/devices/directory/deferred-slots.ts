@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.js';
-import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
+import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.ts';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.ts';
 
 /** Callbacks of `DeferredSlots`. */
 export interface DeferredSlotsCallbacks {

@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { nextOnGrid } from '../../../base/time/grid.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { nextOnGrid } from '../../../base/time/grid.ts';
 
 /**
  * Called with a name that is due. It may process other names too, and then returns the total count, which is at most

@@ -2,22 +2,22 @@
  * Validates and applies the changes that `devices.put` makes to an entry: the stored parent, labels, settings, secrets
  * and disabled flag of a device. The name of an encrypted secret begins with `sealedMark`.
  */
-import { dataDepthMax, isPlainObject } from '../../../base/data.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findJsonError } from '../../../base/json-data.js';
+import { dataDepthMax, isPlainObject } from '../../../base/data.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findJsonError } from '../../../base/json-data.ts';
 import {
   checkFlag,
   checkObject,
   checkOptionNames,
   optionError,
   withoutUndefined,
-} from '../../../base/option-checks.js';
-import { utf8Length } from '../../../base/text.js';
-import type { DeviceEntry } from '../api.js';
-import { withRemovedNotes } from '../machine/secret-notes.js';
-import { toName } from './device-name.js';
-import type { DirectoryWire } from './device-record.js';
-import { sealedMark } from './sealed-secrets.js';
+} from '../../../base/option-checks.ts';
+import { utf8Length } from '../../../base/text.ts';
+import type { DeviceEntry } from '../api.ts';
+import { withRemovedNotes } from '../machine/secret-notes.ts';
+import { toName } from './device-name.ts';
+import type { DirectoryWire } from './device-record.ts';
+import { sealedMark } from './sealed-secrets.ts';
 
 const fields: ReadonlySet<string> = new Set(['parent', 'displayName', 'labels', 'settings', 'secrets', 'disabled']);
 const entryBytesMax = 16_384;

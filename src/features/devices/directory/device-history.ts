@@ -7,20 +7,20 @@
  *
  * Unless the caller chooses a stream or a bridge, the first two are combined.
  */
-import { findDurationMs } from '../../../config/units.js';
-import { textToTime } from '../../../base/date-text.js';
-import { reportTopic } from '../api/device-topic.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { checkOptionNames, optionError } from '../../../base/option-checks.js';
-import { findTenant, toOwnName } from '../../../base/tenant-names.js';
-import { matchesPattern, topicToSegments } from '../../../base/topic.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.js';
-import type { StreamInfo, Streams } from '../../../state/streams/api.js';
-import type { RecordedHistory } from '../api/recorded-history.js';
-import { nameToRef } from './device-name.js';
-import { goodValues } from './good-values.js';
-import { PeriodValues } from './period-values.js';
+import { findDurationMs } from '../../../config/units.ts';
+import { textToTime } from '../../../base/date-text.ts';
+import { reportTopic } from '../api/device-topic.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { checkOptionNames, optionError } from '../../../base/option-checks.ts';
+import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import { matchesPattern, topicToSegments } from '../../../base/topic.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.ts';
+import type { StreamInfo, Streams } from '../../../state/streams/api.ts';
+import type { RecordedHistory } from '../api/recorded-history.ts';
+import { nameToRef } from './device-name.ts';
+import { goodValues } from './good-values.ts';
+import { PeriodValues } from './period-values.ts';
 
 /** The sources from which past reports can be read. */
 export interface HistorySources {

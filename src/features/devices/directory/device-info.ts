@@ -3,14 +3,14 @@
  * of `list`, `count` and `watch`. A record has the device's `entry` with its labels and settings, its connection state,
  * and in `sync` its progress towards the desired values.
  */
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, toOwnName } from '../../../base/tenant-names.js';
-import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus, DeviceWanted } from '../api.js';
-import { findDisplayName } from '../api/display-name.js';
-import { nameToRef } from './device-name.js';
-import type { DeviceRecord } from './device-record.js';
-import { secretNamesOf } from './sealed-secrets.js';
-import { type Labels, selects } from '../../../cluster/access/scope.js';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus, DeviceWanted } from '../api.ts';
+import { findDisplayName } from '../api/display-name.ts';
+import { nameToRef } from './device-name.ts';
+import type { DeviceRecord } from './device-record.ts';
+import { secretNamesOf } from './sealed-secrets.ts';
+import { type Labels, selects } from '../../../cluster/access/scope.ts';
 
 /**
  * The state of a device as the node that owns its record sends it to watchers, with the fields that their filters need.

@@ -3,17 +3,17 @@
  * node. A query goes to every node, through `holders`, and each responds for the slots that it owns. A slot that no
  * response covers can be queried by itself, through `owners`, which waits until it has an owner.
  */
-import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.js';
-import { ClusterError } from '../../../base/errors.js';
-import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.js';
-import type { DeviceInfo, DevicePage, DeviceState } from '../api.js';
-import { checkStringMap } from './device-entry.js';
-import { type ScopedFilter, type ScopedQuery, toSentFilter } from './device-info.js';
-import { toName } from './device-name.js';
-import type { OwnerCalls, Owners, SlotSelection } from './directory-calls.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import type { Holders } from './holders.js';
-import { forEachConcurrently } from './directory-budget.js';
+import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.ts';
+import type { DeviceInfo, DevicePage, DeviceState } from '../api.ts';
+import { checkStringMap } from './device-entry.ts';
+import { type ScopedFilter, type ScopedQuery, toSentFilter } from './device-info.ts';
+import { toName } from './device-name.ts';
+import type { OwnerCalls, Owners, SlotSelection } from './directory-calls.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import type { Holders } from './holders.ts';
+import { forEachConcurrently } from './directory-budget.ts';
 
 /** Access to the device records of the whole cluster. */
 export interface ListSources {

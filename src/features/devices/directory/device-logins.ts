@@ -1,17 +1,17 @@
-import { readField } from '../../../base/errors.js';
-import type { DeviceRef } from '../api/device.js';
-import type { DeviceEntry, DeviceVerdict } from '../api.js';
-import type { ProductPolicy } from '../api/product.js';
-import { verifyLoginSecret, type VerifiedSecret, type SecretChange } from '../machine/secret-notes.js';
-import { findName, refToName } from './device-name.js';
-import type { Owners } from './directory-calls.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import type { HeldDevices } from './held-devices.js';
-import { tenantFullMessage } from './registrations.js';
-import { hasPlainSecret, openEntry } from './sealed-secrets.js';
-import { OverlapTimers } from './secrets/overlap-timers.js';
-import { thrownToFields } from '../../../base/handler-bugs.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { readField } from '../../../base/errors.ts';
+import type { DeviceRef } from '../api/device.ts';
+import type { DeviceEntry, DeviceVerdict } from '../api.ts';
+import type { ProductPolicy } from '../api/product.ts';
+import { verifyLoginSecret, type VerifiedSecret, type SecretChange } from '../machine/secret-notes.ts';
+import { findName, refToName } from './device-name.ts';
+import type { Owners } from './directory-calls.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import type { HeldDevices } from './held-devices.ts';
+import { tenantFullMessage } from './registrations.ts';
+import { hasPlainSecret, openEntry } from './sealed-secrets.ts';
+import { OverlapTimers } from './secrets/overlap-timers.ts';
+import { thrownToFields } from '../../../base/handler-bugs.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
 
 /**
  * A device that is trying to come online. `via` is the parent device that carries its messages. If `verify` is set, the

@@ -1,11 +1,11 @@
-import { isFromOtherCluster } from '../../../cluster/access/system-names.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { isWellFormed, utf8Length } from '../../../base/text.js';
-import { segmentToText, topicSegment } from '../../../base/topic.js';
-import type { DeviceRef } from '../api/device.js';
+import { isFromOtherCluster } from '../../../cluster/access/system-names.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { isWellFormed, utf8Length } from '../../../base/text.ts';
+import { segmentToText, topicSegment } from '../../../base/topic.ts';
+import type { DeviceRef } from '../api/device.ts';
 
 /**
  * Returns the name of a device, which is also the key of its record. The first slash separates product and id, so the

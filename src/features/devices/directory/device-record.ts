@@ -4,19 +4,19 @@
  * connected holds it, and reports that to the owner in a claim: a versioned statement of where the device is and in
  * which state. Versions and revisions follow the wall time in microseconds.
  */
-import { BytePool } from '../../../base/byte-pool.js';
-import { sameBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import { type Claim, isEndedByCluster, mergeClaims } from '../machine/presence.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { plainByte } from '../../../io/codec/msgpack-forms.js';
-import type { RecordSide } from '../../../state/placement/api.js';
-import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
-import { mergeSyncs, type Sync } from '../desired/machine/device-sync.js';
-import type { DesiredSpec } from '../desired/machine/desired-spec.js';
-import { type Activity, mergeActivity, noActivity } from './activity.js';
-import { PackedValue, replaceValues } from './queued/packed-values.js';
+import { BytePool } from '../../../base/byte-pool.ts';
+import { sameBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import { type Claim, isEndedByCluster, mergeClaims } from '../machine/presence.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { plainByte } from '../../../io/codec/msgpack-forms.ts';
+import type { RecordSide } from '../../../state/placement/api.ts';
+import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.ts';
+import { mergeSyncs, type Sync } from '../desired/machine/device-sync.ts';
+import type { DesiredSpec } from '../desired/machine/desired-spec.ts';
+import { type Activity, mergeActivity, noActivity } from './activity.ts';
+import { PackedValue, replaceValues } from './queued/packed-values.ts';
 
 /** A command as it is sent to the node that holds its device. */
 export interface OutgoingCommand {

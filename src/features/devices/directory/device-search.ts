@@ -1,12 +1,12 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Secrets } from '../../../base/secrets.js';
-import { RateLimit } from '../../../base/time/rate-limit.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { DeviceRef } from '../api/device.js';
-import { nameToRef, refToName } from './device-name.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import type { Holders } from './holders.js';
-import { childKey, type IndexHit, tokenKey } from './record-index.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Secrets } from '../../../base/secrets.ts';
+import { RateLimit } from '../../../base/time/rate-limit.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { DeviceRef } from '../api/device.ts';
+import { nameToRef, refToName } from './device-name.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import type { Holders } from './holders.ts';
+import { childKey, type IndexHit, tokenKey } from './record-index.ts';
 
 export interface SearchDeps {
   readonly holders: Holders;

@@ -6,13 +6,13 @@
  * that node. The second client is a _visitor_: its messages count as the device's, but it must not replace that
  * connection.
  */
-import { after } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { endsInTime, within } from '../../../base/time/waiting.js';
-import type { PortReply } from '../api.js';
-import type { Owners } from './directory-calls.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import type { HeldDevices } from './held-devices.js';
+import { after } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { endsInTime, within } from '../../../base/time/waiting.ts';
+import type { PortReply } from '../api.ts';
+import type { Owners } from './directory-calls.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import type { HeldDevices } from './held-devices.ts';
 
 /**
  * A message or subscription for a device that this node does not hold, from a client (the visitor) that must not take

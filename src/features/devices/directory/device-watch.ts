@@ -1,15 +1,15 @@
-import { AbortListener } from '../../../base/abort-listener.js';
-import { readField } from '../../../base/errors.js';
-import { topicSegment } from '../../../base/topic.js';
-import type { BusSubscription } from '../../../cluster/bus/api.js';
-import type { DeviceState, DeviceStatus } from '../api.js';
-import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './device-info.js';
-import { findStateName } from './device-name.js';
-import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
-import type { DirectoryContext } from './directory-context.js';
-import { forEachConcurrently } from './directory-budget.js';
-import { forgetS } from './record-sweeper.js';
-import { Rounds } from './rounds.js';
+import { AbortListener } from '../../../base/abort-listener.ts';
+import { readField } from '../../../base/errors.ts';
+import { topicSegment } from '../../../base/topic.ts';
+import type { BusSubscription } from '../../../cluster/bus/api.ts';
+import type { DeviceState, DeviceStatus } from '../api.ts';
+import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './device-info.ts';
+import { findStateName } from './device-name.ts';
+import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.ts';
+import type { DirectoryContext } from './directory-context.ts';
+import { forEachConcurrently } from './directory-budget.ts';
+import { forgetS } from './record-sweeper.ts';
+import { Rounds } from './rounds.ts';
 
 interface Watched {
   event: StateEvent;

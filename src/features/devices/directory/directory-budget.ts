@@ -2,8 +2,8 @@
  * The CPU budget that keeps the device directory from blocking the event loop. Its code states the cost of each piece
  * of work before doing it, and waits for a later turn of the event loop when the current turn's budget is used up.
  */
-import type { Clock } from '../../../base/clock.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
+import type { Clock } from '../../../base/clock.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
 
 /** Number of devices that are processed in one turn of the event loop. */
 export const devicesPerTurn = 32;

@@ -4,14 +4,14 @@
  * the device's activity (latest values and log) and its claims, which are versioned statements of where the device is
  * and in which state. A session is one connection of a device, and a later one has a higher number.
  */
-import type { SortedPage } from '../../../base/collections/sorted-pages.js';
-import type { Claim } from '../machine/presence.js';
-import type { SecretChange } from '../machine/secret-notes.js';
-import type { DeviceEntry, DeviceInfo, DevicePutTrial, DeviceState, DeviceWanted } from '../api.js';
-import type { DesiredSpec, DesiredChange } from '../desired/machine/desired-spec.js';
-import type { Activity } from './activity.js';
-import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
-import type { DeviceRecord, QueuedCommand } from './device-record.js';
+import type { SortedPage } from '../../../base/collections/sorted-pages.ts';
+import type { Claim } from '../machine/presence.ts';
+import type { SecretChange } from '../machine/secret-notes.ts';
+import type { DeviceEntry, DeviceInfo, DevicePutTrial, DeviceState, DeviceWanted } from '../api.ts';
+import type { DesiredSpec, DesiredChange } from '../desired/machine/desired-spec.ts';
+import type { Activity } from './activity.ts';
+import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.ts';
+import type { DeviceRecord, QueuedCommand } from './device-record.ts';
 
 /** A change of one device, which a node sends to the owner of its record. */
 export interface DirectoryUpdate {

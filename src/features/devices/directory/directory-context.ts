@@ -1,14 +1,14 @@
-import type { Clock } from '../../../base/clock.js';
-import type { NodeId } from '../../../base/ids.js';
-import type { Logger } from '../../../base/logger.js';
-import type { Random } from '../../../base/random.js';
-import type { TurnBudget } from '../../../base/time/turn-budget.js';
-import type { BusApi } from '../../../cluster/bus/api.js';
-import type { DataKeys } from '../../../host/data-keys.js';
-import type { HistoryNotes } from '../api/history-notes.js';
-import type { RolloutHooks } from '../api/message-hold.js';
-import type { Products } from '../api/node-products.js';
-import type { Uptime } from '../api/uptime.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { Random } from '../../../base/random.ts';
+import type { TurnBudget } from '../../../base/time/turn-budget.ts';
+import type { BusApi } from '../../../cluster/bus/api.ts';
+import type { DataKeys } from '../../../host/data-keys.ts';
+import type { HistoryNotes } from '../api/history-notes.ts';
+import type { RolloutHooks } from '../api/message-hold.ts';
+import type { Products } from '../api/node-products.ts';
+import type { Uptime } from '../api/uptime.ts';
 
 /** State and services that all parts of the device directory on one node share. */
 export interface DirectoryContext {

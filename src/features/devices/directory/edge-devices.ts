@@ -1,21 +1,21 @@
-import { commandTopic } from '../api/device-topic.js';
-import { findReceivedMs, viaHeader } from '../../../cluster/access/system-names.js';
-import type { Holding } from '../../../cluster/access/usage.js';
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import type { DeviceRef, DeviceState } from '../api/device.js';
-import type { AttachedDevice, DevicePort } from '../api.js';
-import { findOrder, orderHeader } from '../api/machine/report-order.js';
-import { findGoodValues } from './good-values.js';
-import { findCapturedName, findName, nameToRef, toRefAtHub } from './device-name.js';
-import type { DirectoryContext } from './directory-context.js';
-import { propertiesMax } from './activity.js';
-import type { EdgeHandovers } from './edge-handovers.js';
-import type { ValuesRequest } from './edge-values.js';
-import type { HeldDevices } from './held-devices.js';
-import { notedAtHubHeader } from './note-command.js';
+import { commandTopic } from '../api/device-topic.ts';
+import { findReceivedMs, viaHeader } from '../../../cluster/access/system-names.ts';
+import type { Holding } from '../../../cluster/access/usage.ts';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import type { DeviceRef, DeviceState } from '../api/device.ts';
+import type { AttachedDevice, DevicePort } from '../api.ts';
+import { findOrder, orderHeader } from '../api/machine/report-order.ts';
+import { findGoodValues } from './good-values.ts';
+import { findCapturedName, findName, nameToRef, toRefAtHub } from './device-name.ts';
+import type { DirectoryContext } from './directory-context.ts';
+import { propertiesMax } from './activity.ts';
+import type { EdgeHandovers } from './edge-handovers.ts';
+import type { ValuesRequest } from './edge-values.ts';
+import type { HeldDevices } from './held-devices.ts';
+import { notedAtHubHeader } from './note-command.ts';
 
 /** An edge that is connected to this node. */
 export interface DeviceEdge {

@@ -1,8 +1,8 @@
-import { readField } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import { findStateName } from './device-name.js';
-import type { DirectoryContext } from './directory-context.js';
+import { readField } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import { findStateName } from './device-name.ts';
+import type { DirectoryContext } from './directory-context.ts';
 
 /**
  * Notices when another node of this hub gives up a device of an edge that is connected here.

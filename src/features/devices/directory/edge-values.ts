@@ -3,13 +3,13 @@
  * The edge streams the states of its devices. The hub may have missed reports while they were disconnected, so it
  * requests each device's latest values, which travel in the same stream.
  */
-import type { Clock } from '../../../base/clock.js';
-import { PushQueue } from '../../../base/collections/push-queue.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import type { Logger } from '../../../base/logger.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { Devices, DeviceStatus } from '../api.js';
+import type { Clock } from '../../../base/clock.ts';
+import { PushQueue } from '../../../base/collections/push-queue.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { Devices, DeviceStatus } from '../api.ts';
 
 /** A hub's request to an edge for the latest values of a device. Sent once per device and connection. */
 export interface ValuesRequest {

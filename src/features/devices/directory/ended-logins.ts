@@ -1,10 +1,10 @@
-import type { Links } from '../../../cluster/link/api.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
-import { every } from '../../../base/time/every.js';
-import type { LoginRevocation, Holders } from './holders.js';
+import type { Links } from '../../../cluster/link/api.ts';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { every } from '../../../base/time/every.ts';
+import type { LoginRevocation, Holders } from './holders.ts';
 
 export interface EndedLoginsDeps {
   readonly clock: Clock;

@@ -1,5 +1,5 @@
-import type { DeviceEntry } from '../api.js';
-import { secretNamesOf } from './sealed-secrets.js';
+import type { DeviceEntry } from '../api.ts';
+import { secretNamesOf } from './sealed-secrets.ts';
 
 /** The names of the fields in which two entries differ, such as `labels.site`. */
 export function listEntryChanges(before: DeviceEntry | undefined, after: DeviceEntry): readonly string[] {

@@ -1,13 +1,13 @@
-import { CancelSource, type CancelToken } from '../../../base/cancel.js';
-import { after } from '../../../base/clock.js';
-import { commandPattern, onlinePattern } from '../api/device-topic.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { PushQueue } from '../../../base/collections/push-queue.js';
-import { segmentToText, topicToSegments } from '../../../base/topic.js';
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import type { DeviceRef, NetworkComponent } from '../api/device.js';
-import { movingMessage } from '../api/machine/reconnect-grace.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.ts';
+import { after } from '../../../base/clock.ts';
+import { commandPattern, onlinePattern } from '../api/device-topic.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { PushQueue } from '../../../base/collections/push-queue.ts';
+import { segmentToText, topicToSegments } from '../../../base/topic.ts';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import type { DeviceRef, NetworkComponent } from '../api/device.ts';
+import { movingMessage } from '../api/machine/reconnect-grace.ts';
 import type {
   AttachedDevice,
   ChildCheck,
@@ -16,22 +16,22 @@ import type {
   DevicePort,
   DeviceVerdict,
   PortCommand,
-} from '../api.js';
-import { failure, gatewayErrorToOutcome } from './command-outcome.js';
-import { traceCommand } from './command-spans.js';
-import { type LoginApplicant, DeviceLogins, type Register } from './device-logins.js';
-import { findCapturedName, findName, nameToRef, refToName } from './device-name.js';
-import type { OutgoingCommand } from './device-record.js';
-import type { Owners } from './directory-calls.js';
-import type { AwaitedDevice, LastRoute, Removal } from './holders.js';
-import { findRemovedRecords } from './removed-records.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import { DeviceVisits, type VisitPeers } from './device-visits.js';
-import { type HeldDevice, HeldDevices } from './held-devices.js';
-import { beginNote, notedAtHubHeader, notedHeader } from './note-command.js';
-import { isFromOtherCluster, userHeader } from '../../../cluster/access/system-names.js';
-import { hasTopic } from '../../../cluster/bus/responses.js';
-import { busRootOf } from '../../../base/tenant-names.js';
+} from '../api.ts';
+import { failure, gatewayErrorToOutcome } from './command-outcome.ts';
+import { traceCommand } from './command-spans.ts';
+import { type LoginApplicant, DeviceLogins, type Register } from './device-logins.ts';
+import { findCapturedName, findName, nameToRef, refToName } from './device-name.ts';
+import type { OutgoingCommand } from './device-record.ts';
+import type { Owners } from './directory-calls.ts';
+import type { AwaitedDevice, LastRoute, Removal } from './holders.ts';
+import { findRemovedRecords } from './removed-records.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import { DeviceVisits, type VisitPeers } from './device-visits.ts';
+import { type HeldDevice, HeldDevices } from './held-devices.ts';
+import { beginNote, notedAtHubHeader, notedHeader } from './note-command.ts';
+import { isFromOtherCluster, userHeader } from '../../../cluster/access/system-names.ts';
+import { hasTopic } from '../../../cluster/bus/responses.ts';
+import { busRootOf } from '../../../base/tenant-names.ts';
 
 /** Requests that a `GatewayHost` sends to other nodes. */
 export interface HostPeers extends VisitPeers {

@@ -1,24 +1,24 @@
-import type { Listen } from '../../../base/time/waiting.js';
-import { ClusterError } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { KeyLimit } from '../../../base/time/rate-limit.js';
-import { after, type CancelTimer, type MonotonicMs, toMonotonicMs } from '../../../base/clock.js';
-import { offlineTopic, onlineTopic } from '../api/device-topic.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { type Claim, isNewerSession, ClaimVersions } from '../machine/presence.js';
-import type { DeviceRef } from '../api/device.js';
-import { createOrder, type ReportOrder } from '../api/machine/report-order.js';
-import type { AttachedDevice, DeviceLogEntry, DevicePort, ValidatedReport } from '../api.js';
-import type { LogLine } from './activity.js';
-import { ClockLag } from './clock-lag.js';
-import { nameToRef, refToName } from './device-name.js';
-import { hashHolder, hashVersion } from './device-record.js';
-import type { Eviction, Owners } from './directory-calls.js';
-import { announce, type DirectoryContext } from './directory-context.js';
-import { UpdateOutbox } from './update-outbox.js';
-import { forEachConcurrently } from './directory-budget.js';
-import { Rounds } from './rounds.js';
-import { toOwnName } from '../../../base/tenant-names.js';
+import type { Listen } from '../../../base/time/waiting.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { KeyLimit } from '../../../base/time/rate-limit.ts';
+import { after, type CancelTimer, type MonotonicMs, toMonotonicMs } from '../../../base/clock.ts';
+import { offlineTopic, onlineTopic } from '../api/device-topic.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { type Claim, isNewerSession, ClaimVersions } from '../machine/presence.ts';
+import type { DeviceRef } from '../api/device.ts';
+import { createOrder, type ReportOrder } from '../api/machine/report-order.ts';
+import type { AttachedDevice, DeviceLogEntry, DevicePort, ValidatedReport } from '../api.ts';
+import type { LogLine } from './activity.ts';
+import { ClockLag } from './clock-lag.ts';
+import { nameToRef, refToName } from './device-name.ts';
+import { hashHolder, hashVersion } from './device-record.ts';
+import type { Eviction, Owners } from './directory-calls.ts';
+import { announce, type DirectoryContext } from './directory-context.ts';
+import { UpdateOutbox } from './update-outbox.ts';
+import { forEachConcurrently } from './directory-budget.ts';
+import { Rounds } from './rounds.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
 
 /** A device that this node holds: it is connected here, or counts as online here after its last message. */
 export interface HeldDevice {

@@ -4,18 +4,18 @@
  * its owner through placement. The calls here address a particular node or all nodes, for example to send a command to
  * a device or to revoke its logins.
  */
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findRandom } from '../../../base/random.js';
-import { byMethod, byTag, findCapable, findMissingCapability } from '../../../host/capabilities.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { DeviceCommandOutcome } from '../api.js';
-import type { Activity } from './activity.js';
-import type { OutgoingCommand } from './device-record.js';
-import type { Visit } from './device-visits.js';
-import type { Eviction, NodeCalls } from './directory-calls.js';
-import type { IndexResult } from './record-index.js';
-import { type DeviceOverlap, overlapToKey } from './secrets/overlap-timers.js';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findRandom } from '../../../base/random.ts';
+import { byMethod, byTag, findCapable, findMissingCapability } from '../../../host/capabilities.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { DeviceCommandOutcome } from '../api.ts';
+import type { Activity } from './activity.ts';
+import type { OutgoingCommand } from './device-record.ts';
+import type { Visit } from './device-visits.ts';
+import type { Eviction, NodeCalls } from './directory-calls.ts';
+import type { IndexResult } from './record-index.ts';
+import { type DeviceOverlap, overlapToKey } from './secrets/overlap-timers.ts';
 
 /** Why the logins of a device are revoked. */
 export type RevocationReason = 'has a new secret' | 'is disabled' | 'was removed';

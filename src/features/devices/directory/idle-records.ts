@@ -2,12 +2,12 @@
  * The device directory normally starts on first use. These functions start it on a node that has device records on disk
  * and does not use them itself, in the two cases in which something else depends on those records.
  */
-import type { SecretHolder } from '../../../host/data-keys.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { isIsolated } from '../../../host/isolated.js';
-import { dataKeysOf } from '../../../host/node-data-keys.js';
-import { hasStoredRole } from '../../../state/placement/api/stored-roles.js';
-import type { Devices } from '../api.js';
+import type { SecretHolder } from '../../../host/data-keys.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { isIsolated } from '../../../host/isolated.ts';
+import { dataKeysOf } from '../../../host/node-data-keys.ts';
+import { hasStoredRole } from '../../../state/placement/api/stored-roles.ts';
+import type { Devices } from '../api.ts';
 
 /**
  * The name under which device records are stored and replicated. (The placement layer calls such a data set a role.)

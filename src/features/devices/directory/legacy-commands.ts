@@ -1,14 +1,14 @@
 /** Compatibility with nodes of release 2ec91f2, which accept a command only as a request on the bus. */
-import { AbortListener } from '../../../base/abort-listener.js';
-import { CancelSource } from '../../../base/cancel.js';
-import { commandTopic } from '../api/device-topic.js';
-import type { DeviceCommandOutcome } from '../api.js';
-import { failure, gatewayErrorToOutcome } from './command-outcome.js';
-import { nameToRef } from './device-name.js';
-import type { OutgoingCommand } from './device-record.js';
-import type { Holders } from './holders.js';
-import { notedHeader } from './note-command.js';
-import type { DirectoryContext } from './directory-context.js';
+import { AbortListener } from '../../../base/abort-listener.ts';
+import { CancelSource } from '../../../base/cancel.ts';
+import { commandTopic } from '../api/device-topic.ts';
+import type { DeviceCommandOutcome } from '../api.ts';
+import { failure, gatewayErrorToOutcome } from './command-outcome.ts';
+import { nameToRef } from './device-name.ts';
+import type { OutgoingCommand } from './device-record.ts';
+import type { Holders } from './holders.ts';
+import { notedHeader } from './note-command.ts';
+import type { DirectoryContext } from './directory-context.ts';
 
 /** Sends a command to the gateways on nodes of that release, if there are any. Never rejects. */
 export async function requestOnBus(

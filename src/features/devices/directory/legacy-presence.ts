@@ -1,10 +1,10 @@
 /** Compatibility with nodes of release 2ec91f2, which have no device directory. */
-import { isFromOtherCluster } from '../../../cluster/access/system-names.js';
-import { readField } from '../../../base/errors.js';
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import { findCapturedName } from './device-name.js';
-import type { DirectoryContext } from './directory-context.js';
-import type { HeldDevices } from './held-devices.js';
+import { isFromOtherCluster } from '../../../cluster/access/system-names.ts';
+import { readField } from '../../../base/errors.ts';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import { findCapturedName } from './device-name.ts';
+import type { DirectoryContext } from './directory-context.ts';
+import type { HeldDevices } from './held-devices.ts';
 
 /**
  * Enters the devices of old nodes in the directory, by converting their unversioned `online` and `offline` events into

@@ -1,13 +1,13 @@
-import type { Listen } from '../../../base/time/waiting.js';
-import { toClusterName } from '../../../base/tenant-names.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { optionError } from '../../../base/option-checks.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
-import type { BusSubscription } from '../../../cluster/bus/api.js';
-import { degradedNodesOf } from '../../../state/placement/api/degraded-nodes.js';
-import type { Sinks } from '../../../state/sinks/api.js';
+import type { Listen } from '../../../base/time/waiting.ts';
+import { toClusterName } from '../../../base/tenant-names.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import type { BusSubscription } from '../../../cluster/bus/api.ts';
+import { degradedNodesOf } from '../../../state/placement/api/degraded-nodes.ts';
+import type { Sinks } from '../../../state/sinks/api.ts';
 import type {
   Admission,
   ConnectAttempt,
@@ -15,15 +15,15 @@ import type {
   DeviceRef,
   DirectoryAnswer,
   DirectoryQuestion,
-} from '../api/device.js';
-import { toNameLabel } from '../api/display-name.js';
-import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { createSecretCheck } from '../gateway/secret-filter.js';
-import type { VerifiedSecret } from '../machine/secret-notes.js';
-import { checkSettings } from '../models/check-settings.js';
-import { rotateDevice, rotateProduct } from '../provisioning/rotations.js';
+} from '../api/device.ts';
+import { toNameLabel } from '../api/display-name.ts';
+import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { createSecretCheck } from '../gateway/secret-filter.ts';
+import type { VerifiedSecret } from '../machine/secret-notes.ts';
+import { checkSettings } from '../models/check-settings.ts';
+import { rotateDevice, rotateProduct } from '../provisioning/rotations.ts';
 import type {
   DeviceCommandOptions,
   DeviceCommandResult,
@@ -44,41 +44,41 @@ import type {
   ExportedDevice,
   WantedValues,
   WantOptions,
-} from '../api.js';
+} from '../api.ts';
 import {
   type DesiredRequest,
   type RunningDesiredState,
   DesiredStateLoader,
   desiredUnavailableError,
-} from '../desired/desired-state-loader.js';
-import { exportEntries } from '../export-entries.js';
-import type { OrderedValues } from '../api/machine/report-order.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import { type Activity, type LastValue, mergeActivity, noActivity } from './activity.js';
-import { HeldValues } from './backups/held-values.js';
-import { SavedValues } from './backups/saved-values.js';
-import { ValueBackups } from './backups/value-backups.js';
-import type { ValueLog } from './backups/value-log.js';
-import { checkNotAborted, ClusterCommands, type NamedOutcome, planCommand } from './cluster-commands.js';
-import { outcomeToResult } from './command-outcome.js';
-import { checkEntry } from './device-entry.js';
-import { type HistorySources, readHistory } from './device-history.js';
-import { type ScopedFilter, type ScopedQuery, toInfo } from './device-info.js';
-import { checkFilter, countDevices, listDevices, type ListSources } from './device-lists.js';
-import { findName, nameToRef, refToName, toName } from './device-name.js';
-import type { DeviceRecord } from './device-record.js';
-import { DeviceSearch } from './device-search.js';
-import { DeviceWatch } from './device-watch.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import { DirectoryOwner, type OwnerDeps } from './directory-owner.js';
-import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
-import { EdgeHandovers } from './edge-handovers.js';
-import { followOldNodes } from './legacy-presence.js';
-import { GatewayHost } from './gateway-host.js';
-import { type RecordIndex, tokenSecret } from './record-index.js';
-import { tenantFullMessage, Registrations } from './registrations.js';
-import { SecretChanges } from './secrets/secret-changes.js';
-import type { SlotQueries } from './slot-queries.js';
+} from '../desired/desired-state-loader.ts';
+import { exportEntries } from '../export-entries.ts';
+import type { OrderedValues } from '../api/machine/report-order.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { type Activity, type LastValue, mergeActivity, noActivity } from './activity.ts';
+import { HeldValues } from './backups/held-values.ts';
+import { SavedValues } from './backups/saved-values.ts';
+import { ValueBackups } from './backups/value-backups.ts';
+import type { ValueLog } from './backups/value-log.ts';
+import { checkNotAborted, ClusterCommands, type NamedOutcome, planCommand } from './cluster-commands.ts';
+import { outcomeToResult } from './command-outcome.ts';
+import { checkEntry } from './device-entry.ts';
+import { type HistorySources, readHistory } from './device-history.ts';
+import { type ScopedFilter, type ScopedQuery, toInfo } from './device-info.ts';
+import { checkFilter, countDevices, listDevices, type ListSources } from './device-lists.ts';
+import { findName, nameToRef, refToName, toName } from './device-name.ts';
+import type { DeviceRecord } from './device-record.ts';
+import { DeviceSearch } from './device-search.ts';
+import { DeviceWatch } from './device-watch.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import { DirectoryOwner, type OwnerDeps } from './directory-owner.ts';
+import { type DeviceEdge, EdgeDevices } from './edge-devices.ts';
+import { EdgeHandovers } from './edge-handovers.ts';
+import { followOldNodes } from './legacy-presence.ts';
+import { GatewayHost } from './gateway-host.ts';
+import { type RecordIndex, tokenSecret } from './record-index.ts';
+import { tenantFullMessage, Registrations } from './registrations.ts';
+import { SecretChanges } from './secrets/secret-changes.ts';
+import type { SlotQueries } from './slot-queries.ts';
 
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;

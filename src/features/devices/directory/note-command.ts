@@ -1,8 +1,8 @@
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
-import type { DeviceCommandOutcome } from '../api.js';
-import { nameToRef } from './device-name.js';
-import type { DirectoryContext } from './directory-context.js';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.ts';
+import type { DeviceCommandOutcome } from '../api.ts';
+import { nameToRef } from './device-name.ts';
+import type { DirectoryContext } from './directory-context.ts';
 
 /** Header that marks a bus request whose sender records the command in the history itself. */
 export const notedHeader = 'scalebus-noted';

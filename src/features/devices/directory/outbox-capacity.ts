@@ -1,4 +1,4 @@
-import { shareOfHeap } from '../../../base/heap-table.js';
+import { shareOfHeap } from '../../../base/heap-table.ts';
 
 /** The heap usage of the pending values of one device. */
 export interface Weighed {

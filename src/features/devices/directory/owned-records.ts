@@ -1,15 +1,15 @@
-import { deviceTopic } from '../api/device-topic.js';
-import type { PlacedRole, ValuePlace } from '../../../state/placement/api.js';
-import type { DeviceWanted } from '../api.js';
-import { type StateEvent, toStateEvent } from './device-info.js';
-import { nameToRef, stateTopic } from './device-name.js';
-import { type DeviceRecord, type DirectoryWire, readHeader, type RecordHeader } from './device-record.js';
-import { announce, type DirectoryContext } from './directory-context.js';
-import { bytesPerDevice } from './directory-budget.js';
-import { SortedNames } from './lists/sorted-names.js';
-import type { Usage, UsageRefusal } from '../../../cluster/access/usage.js';
-import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
-import { findOwnRow } from '../tenant-calls.js';
+import { deviceTopic } from '../api/device-topic.ts';
+import type { PlacedRole, ValuePlace } from '../../../state/placement/api.ts';
+import type { DeviceWanted } from '../api.ts';
+import { type StateEvent, toStateEvent } from './device-info.ts';
+import { nameToRef, stateTopic } from './device-name.ts';
+import { type DeviceRecord, type DirectoryWire, readHeader, type RecordHeader } from './device-record.ts';
+import { announce, type DirectoryContext } from './directory-context.ts';
+import { bytesPerDevice } from './directory-budget.ts';
+import { SortedNames } from './lists/sorted-names.ts';
+import type { Usage, UsageRefusal } from '../../../cluster/access/usage.ts';
+import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import { findOwnRow } from '../tenant-calls.ts';
 
 /** A record before and after a change. */
 export interface RecordUpdate {

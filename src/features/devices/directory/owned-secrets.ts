@@ -1,12 +1,12 @@
-import { findTenant } from '../../../base/tenant-names.js';
-import type { DataKeys, SecretHolder } from '../../../host/data-keys.js';
-import type { DeviceEntry } from '../api.js';
-import { changeSecrets, type SecretChange } from '../machine/secret-notes.js';
-import { changeEntry } from './device-entry.js';
-import type { DirectoryContext } from './directory-context.js';
-import type { OwnedRecords } from './owned-records.js';
-import { forEachConcurrently } from './directory-budget.js';
-import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.js';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { DataKeys, SecretHolder } from '../../../host/data-keys.ts';
+import type { DeviceEntry } from '../api.ts';
+import { changeSecrets, type SecretChange } from '../machine/secret-notes.ts';
+import { changeEntry } from './device-entry.ts';
+import type { DirectoryContext } from './directory-context.ts';
+import type { OwnedRecords } from './owned-records.ts';
+import { forEachConcurrently } from './directory-budget.ts';
+import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.ts';
 
 /** Maximum number of records in one write. An entry has up to 16 KiB. */
 const recordsPerWrite = 50;

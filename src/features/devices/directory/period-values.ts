@@ -1,4 +1,4 @@
-import { hasFields, isShortList } from '../../../base/value-paths.js';
+import { hasFields, isShortList } from '../../../base/value-paths.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

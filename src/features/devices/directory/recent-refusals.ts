@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { DeviceInfo } from '../api.js';
-import type { LogLine } from './activity.js';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { DeviceInfo } from '../api.ts';
+import type { LogLine } from './activity.ts';
 
 type Refusal = NonNullable<DeviceInfo['refused']>;
 

@@ -1,14 +1,14 @@
-import { bytesToBase64 } from '../../../base/base64.js';
-import type { Secrets } from '../../../base/secrets.js';
-import { findTenant, toLoginName } from '../../../base/tenant-names.js';
-import { textToBytes } from '../../../base/text.js';
-import { listOldSecrets } from '../machine/secret-notes.js';
-import { nameToRef } from './device-name.js';
-import type { DeviceRecord } from './device-record.js';
-import type { DirectoryContext } from './directory-context.js';
-import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { forEachConcurrently } from './directory-budget.js';
-import { openEntry, secretNamesOf } from './sealed-secrets.js';
+import { bytesToBase64 } from '../../../base/base64.ts';
+import type { Secrets } from '../../../base/secrets.ts';
+import { findTenant, toLoginName } from '../../../base/tenant-names.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { listOldSecrets } from '../machine/secret-notes.ts';
+import { nameToRef } from './device-name.ts';
+import type { DeviceRecord } from './device-record.ts';
+import type { DirectoryContext } from './directory-context.ts';
+import type { OwnedRecords, RecordUpdate } from './owned-records.ts';
+import { forEachConcurrently } from './directory-budget.ts';
+import { openEntry, secretNamesOf } from './sealed-secrets.ts';
 
 /** A record that matches one of the keys of a query. */
 export interface IndexHit {

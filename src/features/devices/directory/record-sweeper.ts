@@ -1,12 +1,12 @@
-import { cautiousMs } from '../../../base/time/cautious-time.js';
-import { forgetMs } from '../../../cluster/access/leftover-devices.js';
-import { type Claim, toNodeLostClaim } from '../machine/presence.js';
-import { addLine } from './activity.js';
-import { hashHolder, readHeader, type RecordHeader } from './device-record.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { devicesPerTurn, forEachConcurrently } from './directory-budget.js';
-import { Rounds } from './rounds.js';
+import { cautiousMs } from '../../../base/time/cautious-time.ts';
+import { forgetMs } from '../../../cluster/access/leftover-devices.ts';
+import { type Claim, toNodeLostClaim } from '../machine/presence.ts';
+import { addLine } from './activity.ts';
+import { hashHolder, readHeader, type RecordHeader } from './device-record.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import type { OwnedRecords, RecordUpdate } from './owned-records.ts';
+import { devicesPerTurn, forEachConcurrently } from './directory-budget.ts';
+import { Rounds } from './rounds.ts';
 
 /**
  * Grace period after a slot is loaded, in which its devices are not marked offline. A device of a dead node may already

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../base/errors.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { countRegistered, type ListSources } from './device-lists.js';
-import type { OwnerCalls, Owners } from './directory-calls.js';
-import { markEntry } from './sealed-secrets.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { countRegistered, type ListSources } from './device-lists.ts';
+import type { OwnerCalls, Owners } from './directory-calls.ts';
+import { markEntry } from './sealed-secrets.ts';
 
 /** This node's cached count of the registered devices of one tenant. */
 interface Tally {

@@ -1,6 +1,6 @@
-import type { Owners } from './directory-calls.js';
-import type { Removal } from './holders.js';
-import { forEachConcurrently } from './directory-budget.js';
+import type { Owners } from './directory-calls.ts';
+import type { Removal } from './holders.ts';
+import { forEachConcurrently } from './directory-budget.ts';
 
 /**
  * Finds the devices whose record is the tombstone that a removal leaves. A device that the directory never knew has no

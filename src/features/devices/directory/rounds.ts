@@ -1,6 +1,6 @@
-import { Alarm } from '../../../base/time/alarm.js';
-import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
+import { Alarm } from '../../../base/time/alarm.ts';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
 
 const pauseMsMax = 300_000;
 

@@ -8,9 +8,9 @@
  * - `\0password: ciphertext` is an encrypted one.
  * - `\0password: unsealed:value` is a plain secret that is hidden from older nodes, which look only for `password`.
  */
-import { type DataKeys, keyIdOfSealed } from '../../../host/data-keys.js';
-import type { DeviceEntry } from '../api.js';
-import { isNoteName } from '../machine/secret-notes.js';
+import { type DataKeys, keyIdOfSealed } from '../../../host/data-keys.ts';
+import type { DeviceEntry } from '../api.ts';
+import { isNoteName } from '../machine/secret-notes.ts';
 
 /**
  * Prefix of the name of an encrypted secret. An older node thus preserves the value, but never mistakes it for the

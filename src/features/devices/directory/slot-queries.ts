@@ -1,16 +1,16 @@
-import { findTenant } from '../../../base/tenant-names.js';
-import type { TurnBudget } from '../../../base/time/turn-budget.js';
-import type { ValuePlace } from '../../../state/placement/api.js';
-import type { DeviceInfo, DeviceState } from '../api.js';
-import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.js';
-import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.js';
-import type { CountFilter } from './device-lists.js';
-import { type DeviceRecord, readHeader } from './device-record.js';
-import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
-import type { OwnedRecords } from './owned-records.js';
-import type { RecentRefusals } from './recent-refusals.js';
-import { NameSearch } from './lists/name-search.js';
-import { RecordSieve } from './lists/record-sieve.js';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { TurnBudget } from '../../../base/time/turn-budget.ts';
+import type { ValuePlace } from '../../../state/placement/api.ts';
+import type { DeviceInfo, DeviceState } from '../api.ts';
+import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.ts';
+import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.ts';
+import type { CountFilter } from './device-lists.ts';
+import { type DeviceRecord, readHeader } from './device-record.ts';
+import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.ts';
+import type { OwnedRecords } from './owned-records.ts';
+import type { RecentRefusals } from './recent-refusals.ts';
+import { NameSearch } from './lists/name-search.ts';
+import { RecordSieve } from './lists/record-sieve.ts';
 
 /** A scan pays 2 units of the CPU budget for this many names. */
 const namesPerStep = 64;

@@ -1,14 +1,14 @@
-import { hashText } from '../../../base/hash.js';
-import { SplitMap } from '../../../base/collections/split-map.js';
-import { isData } from '../../../base/data.js';
-import { readField } from '../../../base/errors.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import { type Listen, sleep, waitFor } from '../../../base/time/waiting.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import type { ValidatedReport } from '../api.js';
-import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
-import type { Claim } from '../machine/presence.js';
+import { hashText } from '../../../base/hash.ts';
+import { SplitMap } from '../../../base/collections/split-map.ts';
+import { isData } from '../../../base/data.ts';
+import { readField } from '../../../base/errors.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import { type Listen, sleep, waitFor } from '../../../base/time/waiting.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.ts';
+import type { ValidatedReport } from '../api.ts';
+import { isOlderValue, type ReportOrder } from '../api/machine/report-order.ts';
+import type { Claim } from '../machine/presence.ts';
 import {
   type Activity,
   addLine,
@@ -23,14 +23,14 @@ import {
   toLastValue,
   tooManyValuesMessage,
   weighValue,
-} from './activity.js';
-import { DeferredSlots } from './deferred-slots.js';
-import { DelayedNames } from './delayed-names.js';
-import type { DirectoryUpdate, Eviction, Owners } from './directory-calls.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import { OutboxCapacity, type Weighed } from './outbox-capacity.js';
-import { devicesPerTurn } from './directory-budget.js';
-import type { ValueBackups } from './backups/value-backups.js';
+} from './activity.ts';
+import { DeferredSlots } from './deferred-slots.ts';
+import { DelayedNames } from './delayed-names.ts';
+import type { DirectoryUpdate, Eviction, Owners } from './directory-calls.ts';
+import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import { OutboxCapacity, type Weighed } from './outbox-capacity.ts';
+import { devicesPerTurn } from './directory-budget.ts';
+import type { ValueBackups } from './backups/value-backups.ts';
 
 /** The updates of one device that the owner of its record has not confirmed yet. */
 interface PendingUpdates extends Weighed {

@@ -1,7 +1,7 @@
 import { encode, type Token, Tokenizer, Type } from 'cborg';
-import { bytesToBase64 } from '../../../base/base64.js';
-import { isBytes } from '../../../base/data.js';
-import { errorText } from '../../../base/errors.js';
+import { bytesToBase64 } from '../../../base/base64.ts';
+import { isBytes } from '../../../base/data.ts';
+import { errorText } from '../../../base/errors.ts';
 
 /** Maximum nesting depth, the same as for JSON. */
 const depthMax = 32;

@@ -1,8 +1,8 @@
-import { textToBytes } from '../../../base/text.js';
-import type { Decoded, DecodedItem, TransportMessage } from '../api/device.js';
-import { findJsonBody, payloadError } from '../protocols/payloads.js';
-import { readCbor } from './cbor.js';
-import { readSenml, type SenmlReport } from './senml.js';
+import { textToBytes } from '../../../base/text.ts';
+import type { Decoded, DecodedItem, TransportMessage } from '../api/device.ts';
+import { findJsonBody, payloadError } from '../protocols/payloads.ts';
+import { readCbor } from './cbor.ts';
+import { readSenml, type SenmlReport } from './senml.ts';
 
 type Decode = (message: TransportMessage) => Decoded;
 

@@ -4,7 +4,7 @@
  * `vd` for data. The base fields `bn`, `bt`, `bv` and `bs` are added to the name, time, value and sum of that record
  * and the following ones.
  */
-import { isRecord } from '../../../config/field-errors.js';
+import { isRecord } from '../../../config/field-errors.ts';
 
 /** The values of a pack that were measured at the same time. */
 export interface SenmlReport {

@@ -1,5 +1,5 @@
-import type { DeviceRef } from '../api/device.js';
-import type { HistoryNotes } from '../api/history-notes.js';
+import type { DeviceRef } from '../api/device.ts';
+import type { HistoryNotes } from '../api/history-notes.ts';
 
 export interface ArrivalDeps {
   /** Shows which products have a history. If undefined, none has. */

@@ -1,6 +1,6 @@
-import { findTextCost, heapCosts, type Payer } from '../../../cluster/access/machine/quotas.js';
-import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.js';
-import type { DeviceClient, DeviceSession, Sessions } from '../api/device.js';
+import { findTextCost, heapCosts, type Payer } from '../../../cluster/access/machine/quotas.ts';
+import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.ts';
+import type { DeviceClient, DeviceSession, Sessions } from '../api/device.ts';
 
 export interface ClientChargesDeps {
   readonly usage: Usage;

@@ -1,8 +1,8 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { DeviceClient, DeviceMessage, DeviceOrigin, DeviceRef, DeviceSession } from '../api/device.js';
-import { refToName } from '../directory/device-name.js';
-import type { Visit } from '../directory/device-visits.js';
-import { orderKeyOf } from './online-devices.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { DeviceClient, DeviceMessage, DeviceOrigin, DeviceRef, DeviceSession } from '../api/device.ts';
+import { refToName } from '../directory/device-name.ts';
+import type { Visit } from '../directory/device-visits.ts';
+import { orderKeyOf } from './online-devices.ts';
 
 /**
  * Whether a message takes its device over from another client. `takes`: from any client. `moves`: only from a

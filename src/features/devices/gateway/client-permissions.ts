@@ -1,9 +1,9 @@
-import { Principal } from '../../../cluster/access/principal.js';
-import { neverRevoked, type Revocations } from '../../../cluster/access/revocations.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { DeviceClient, DeviceRef } from '../api/device.js';
-import { findName, nameToRef } from '../directory/device-name.js';
-import { orderKeyOf } from './online-devices.js';
+import { Principal } from '../../../cluster/access/principal.ts';
+import { neverRevoked, type Revocations } from '../../../cluster/access/revocations.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { DeviceClient, DeviceRef } from '../api/device.ts';
+import { findName, nameToRef } from '../directory/device-name.ts';
+import { orderKeyOf } from './online-devices.ts';
 
 /**
  * Keeps the principal of one client of a gateway, which is its identity and the devices for which it may send messages.

@@ -1,8 +1,8 @@
-import { isBytes } from '../../../base/data.js';
-import { readField } from '../../../base/errors.js';
-import { checkFlag, checkFunction, checkOptionNames } from '../../../base/option-checks.js';
-import { bytesToText } from '../../../base/text.js';
-import type { CommandFrame, DecodeContext, ProtocolDefinition } from '../api/device-definition.js';
+import { isBytes } from '../../../base/data.ts';
+import { readField } from '../../../base/errors.ts';
+import { checkFlag, checkFunction, checkOptionNames } from '../../../base/option-checks.ts';
+import { bytesToText } from '../../../base/text.ts';
+import type { CommandFrame, DecodeContext, ProtocolDefinition } from '../api/device-definition.ts';
 import type {
   DecodedItem,
   DeviceClient,
@@ -11,10 +11,10 @@ import type {
   DeviceProtocol,
   DeviceRef,
   EncodedCommand,
-} from '../api/device.js';
-import { addItems, findDeviceByName, frameToMessage, type ConnectionIdentity } from './frame-items.js';
-import { read } from '../../../config/read.js';
-import { framingField } from '../network/framing/framing-field.js';
+} from '../api/device.ts';
+import { addItems, findDeviceByName, frameToMessage, type ConnectionIdentity } from './frame-items.ts';
+import { read } from '../../../config/read.ts';
+import { framingField } from '../network/framing/framing-field.ts';
 
 /**
  * Creates a protocol from a function that decodes frames and one that encodes commands. Throws `invalid-options`.

@@ -1,12 +1,12 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import { after, type Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { cloneData, findDataError } from '../../../base/data.js';
-import { ClusterError } from '../../../base/errors.js';
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import type { Random } from '../../../base/random.js';
-import type { PortReply } from '../api.js';
-import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { after, type Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { cloneData, findDataError } from '../../../base/data.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import type { Random } from '../../../base/random.ts';
+import type { PortReply } from '../api.ts';
+import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.ts';
 
 export interface CommandDeps {
   readonly clock: Clock;

@@ -1,15 +1,15 @@
-import { addressToText } from '../../../base/address.js';
-import { assert } from '../../../base/assert.js';
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { expectedAtStop } from '../../../base/expected-at-stop.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import type { LogFields, Logger } from '../../../base/logger.js';
-import type { Random } from '../../../base/random.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import type { BusApi } from '../../../cluster/bus/api.js';
-import type { DurablePublisher } from '../../../state/sinks/api.js';
+import { addressToText } from '../../../base/address.ts';
+import { assert } from '../../../base/assert.ts';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { expectedAtStop } from '../../../base/expected-at-stop.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import type { LogFields, Logger } from '../../../base/logger.ts';
+import type { Random } from '../../../base/random.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import type { BusApi } from '../../../cluster/bus/api.ts';
+import type { DurablePublisher } from '../../../state/sinks/api.ts';
 import type {
   DeviceClient,
   DeviceMessage,
@@ -20,36 +20,36 @@ import type {
   NetworkComponent,
   Sessions,
   SubscribeOutcome,
-} from '../api/device.js';
-import { movingMessage } from '../api/machine/reconnect-grace.js';
-import type { Products } from '../api/node-products.js';
-import type { DeviceLogEntry, PortReply } from '../api.js';
-import type { Startable } from '../../../base/lifecycle.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import { type CommandRequest, DeviceCommands } from './device-commands.js';
-import { DeviceServers } from './device-servers.js';
-import type { GatewayHost, Relay } from '../directory/gateway-host.js';
-import { nameToRef } from '../directory/device-name.js';
-import { DeviceInbox } from './device-inbox.js';
-import type { CheckLogin, InboxDeps } from './inbox-deps.js';
-import type { QueryDirectory } from './directory-requests.js';
-import { DevicePublisher, type PublisherDeps } from './device-publisher.js';
+} from '../api/device.ts';
+import { movingMessage } from '../api/machine/reconnect-grace.ts';
+import type { Products } from '../api/node-products.ts';
+import type { DeviceLogEntry, PortReply } from '../api.ts';
+import type { Startable } from '../../../base/lifecycle.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { type CommandRequest, DeviceCommands } from './device-commands.ts';
+import { DeviceServers } from './device-servers.ts';
+import type { GatewayHost, Relay } from '../directory/gateway-host.ts';
+import { nameToRef } from '../directory/device-name.ts';
+import { DeviceInbox } from './device-inbox.ts';
+import type { CheckLogin, InboxDeps } from './inbox-deps.ts';
+import type { QueryDirectory } from './directory-requests.ts';
+import { DevicePublisher, type PublisherDeps } from './device-publisher.ts';
 import {
   createGatewayCounters,
   type GatewayCounters,
   type GatewayStats,
   type RefusedMessage,
-} from './gateway-counters.js';
-import { GuardedProtocol } from './guarded-protocol.js';
-import { OnlineDevices } from './online-devices.js';
-import { read } from '../../../config/read.js';
-import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
-import { Revocations } from '../../../cluster/access/revocations.js';
-import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machine/quotas.js';
-import { Usage } from '../../../cluster/access/usage.js';
-import type { ServiceRequestHandler } from './service-request-handler.js';
-import { findTimeField } from '../models/device-time.js';
-import { ClientCharges } from './client-charges.js';
+} from './gateway-counters.ts';
+import { GuardedProtocol } from './guarded-protocol.ts';
+import { OnlineDevices } from './online-devices.ts';
+import { read } from '../../../config/read.ts';
+import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.ts';
+import { Revocations } from '../../../cluster/access/revocations.ts';
+import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machine/quotas.ts';
+import { Usage } from '../../../cluster/access/usage.ts';
+import type { ServiceRequestHandler } from './service-request-handler.ts';
+import { findTimeField } from '../models/device-time.ts';
+import { ClientCharges } from './client-charges.ts';
 
 /** Maximum wait of a stopping node for the replies to earlier commands. It covers the default timeout of a command. */
 const repliesMsMax = 10_000;

@@ -12,10 +12,10 @@
  * - The outcome `taken` means that a message was accepted, and the permission `speak` allows sending as a device.
  * - `isShared` means that the transport is the node's MQTT broker, whose clients also use ordinary topics.
  */
-import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { cloneData, findDataError } from '../../../base/data.js';
-import { errorText } from '../../../base/errors.js';
-import { findWriteTimeSlice } from '../../../io/transport/write-time-slice.js';
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
+import { cloneData, findDataError } from '../../../base/data.ts';
+import { errorText } from '../../../base/errors.ts';
+import { findWriteTimeSlice } from '../../../io/transport/write-time-slice.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -27,19 +27,19 @@ import type {
   MessageOutcome,
   SubscribeOutcome,
   TransportMessage,
-} from '../api/device.js';
-import type { ChildCheck, DeviceVerdict } from '../api.js';
-import type { PublishedMessage } from './device-publisher.js';
-import { orderKeyOf } from './online-devices.js';
-import { handleDirectoryRequest } from './directory-requests.js';
-import type { InboxDeps } from './inbox-deps.js';
-import { withPauses } from './reading-lists.js';
-import { RetainedDevices } from './retained-devices.js';
-import { ClientPermissions, findUserDevice } from './client-permissions.js';
-import type { VisitResult } from '../directory/device-visits.js';
-import { type TakeoverClaim, ClientClaims, isTakenBy } from './client-claims.js';
-import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './secret-filter.js';
-import { WaitingMessages } from './waiting-messages.js';
+} from '../api/device.ts';
+import type { ChildCheck, DeviceVerdict } from '../api.ts';
+import type { PublishedMessage } from './device-publisher.ts';
+import { orderKeyOf } from './online-devices.ts';
+import { handleDirectoryRequest } from './directory-requests.ts';
+import type { InboxDeps } from './inbox-deps.ts';
+import { withPauses } from './reading-lists.ts';
+import { RetainedDevices } from './retained-devices.ts';
+import { ClientPermissions, findUserDevice } from './client-permissions.ts';
+import type { VisitResult } from '../directory/device-visits.ts';
+import { type TakeoverClaim, ClientClaims, isTakenBy } from './client-claims.ts';
+import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './secret-filter.ts';
+import { WaitingMessages } from './waiting-messages.ts';
 
 type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' | 'unreadable' }>;
 

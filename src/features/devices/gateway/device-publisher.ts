@@ -8,12 +8,12 @@
  * the lingering messages of each client, and `pace.hurry` flushes them. The outcome `taken` means that a message was
  * accepted.
  */
-import { eventTopic, reportTopic } from '../api/device-topic.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
-import type { Latency } from '../../../io/metrics/latency.js';
-import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.js';
+import { eventTopic, reportTopic } from '../api/device-topic.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.ts';
+import type { Latency } from '../../../io/metrics/latency.ts';
+import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.ts';
 import type {
   DecodedItem,
   DeviceMessage,
@@ -21,26 +21,26 @@ import type {
   DeviceSession,
   MessageOutcome,
   TransportMessage,
-} from '../api/device.js';
-import type { ValidatedReport } from '../api.js';
-import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../api/machine/report-order.js';
-import type { RolloutHooks } from '../api/message-hold.js';
-import type { Products } from '../api/node-products.js';
-import type { Product } from '../api/product.js';
-import { goodValues } from '../directory/good-values.js';
-import { findEpochMs } from '../../../base/time/epoch.js';
-import { type ArrivalDeps, ArrivalTimes } from './arrival-times.js';
-import { toOldestFirst } from './reading-lists.js';
-import { findReportId } from './report-ids.js';
-import type { GatewayCounters } from './gateway-counters.js';
-import { orderKeyOf, type ReportingDevice } from './online-devices.js';
-import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
-import { cloneData, dataDepthMax, isData, findDataError, isBytes } from '../../../base/data.js';
-import { headersBytesMax, headersMax } from '../../../base/limits.js';
-import { utf8Length } from '../../../base/text.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { LocalTimes } from './local-times.js';
-import type { Offsets } from '../../../base/time/zone-offsets.js';
+} from '../api/device.ts';
+import type { ValidatedReport } from '../api.ts';
+import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../api/machine/report-order.ts';
+import type { RolloutHooks } from '../api/message-hold.ts';
+import type { Products } from '../api/node-products.ts';
+import type { Product } from '../api/product.ts';
+import { goodValues } from '../directory/good-values.ts';
+import { findEpochMs } from '../../../base/time/epoch.ts';
+import { type ArrivalDeps, ArrivalTimes } from './arrival-times.ts';
+import { toOldestFirst } from './reading-lists.ts';
+import { findReportId } from './report-ids.ts';
+import type { GatewayCounters } from './gateway-counters.ts';
+import { orderKeyOf, type ReportingDevice } from './online-devices.ts';
+import { withoutSystemHeaders } from '../../../cluster/access/system-names.ts';
+import { cloneData, dataDepthMax, isData, findDataError, isBytes } from '../../../base/data.ts';
+import { headersBytesMax, headersMax } from '../../../base/limits.ts';
+import { utf8Length } from '../../../base/text.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { LocalTimes } from './local-times.ts';
+import type { Offsets } from '../../../base/time/zone-offsets.ts';
 
 /** A device and the client that sends its messages. */
 type Sender = Pick<DeviceSession, 'device' | 'client'>;

@@ -1,8 +1,8 @@
-import type { PortCommand } from '../api.js';
-import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession } from '../api/device.js';
-import type { LastRoute } from '../directory/holders.js';
-import type { DeviceInbox } from './device-inbox.js';
-import { orderKeyOf } from './online-devices.js';
+import type { PortCommand } from '../api.ts';
+import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession } from '../api/device.ts';
+import type { LastRoute } from '../directory/holders.ts';
+import type { DeviceInbox } from './device-inbox.ts';
+import { orderKeyOf } from './online-devices.ts';
 
 /** The inbox of a server's client, which knows its permissions and the product for which it last sent a message. */
 type Server = Pick<DeviceInbox, 'allows' | 'takeovers'>;

@@ -4,8 +4,8 @@
  * firmware update or provisioning. A client's inbox calls `handleDirectoryRequest` when the protocol needs such data to
  * continue decoding a message.
  */
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { stripTenantPrefixes } from '../../../base/tenant-names.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { stripTenantPrefixes } from '../../../base/tenant-names.ts';
 import type {
   DeviceClient,
   DeviceRef,
@@ -14,13 +14,13 @@ import type {
   MessageOutcome,
   Sessions,
   TransportMessage,
-} from '../api/device.js';
-import { findName, refToName } from '../directory/device-name.js';
-import type { GatewayHost } from '../directory/gateway-host.js';
-import type { GatewayCounters } from './gateway-counters.js';
-import { orderKeyOf, type OnlineDevices } from './online-devices.js';
-import type { ServiceRequestHandler } from './service-request-handler.js';
-import type { DeviceServiceRequest } from '../api/service-requests.js';
+} from '../api/device.ts';
+import { findName, refToName } from '../directory/device-name.ts';
+import type { GatewayHost } from '../directory/gateway-host.ts';
+import type { GatewayCounters } from './gateway-counters.ts';
+import { orderKeyOf, type OnlineDevices } from './online-devices.ts';
+import type { ServiceRequestHandler } from './service-request-handler.ts';
+import type { DeviceServiceRequest } from '../api/service-requests.ts';
 
 /** Looks up what a protocol needs from the device directory. Rejects if the records are unavailable. */
 export type QueryDirectory = (request: DirectoryQuestion) => Promise<DirectoryAnswer>;

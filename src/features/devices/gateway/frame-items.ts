@@ -4,11 +4,11 @@
  * that the gateway processes one by one: a login, a report, an event, a reply, a change of online state, or a frame to
  * send back.
  */
-import { isBytes } from '../../../base/data.js';
-import { isPlainObject } from '../../../base/data.js';
-import { textToBytes } from '../../../base/text.js';
-import type { FrameMessage } from '../api/device-definition.js';
-import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.js';
+import { isBytes } from '../../../base/data.ts';
+import { isPlainObject } from '../../../base/data.ts';
+import { textToBytes } from '../../../base/text.ts';
+import type { FrameMessage } from '../api/device-definition.ts';
+import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.ts';
 
 /**
  * The device that a connection has logged in as. A pooled client, which stands for unrelated devices, never has one.

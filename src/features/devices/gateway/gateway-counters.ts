@@ -1,4 +1,4 @@
-import type { MessageOutcome } from '../api/device.js';
+import type { MessageOutcome } from '../api/device.ts';
 
 /** Counters of a gateway. All of them only grow, except for `devices` and `commandsPending`. */
 export interface GatewayCounters {

@@ -1,7 +1,7 @@
-import { isBytes } from '../../../base/data.js';
-import { errorText, readField } from '../../../base/errors.js';
-import { logHandlerBug, thrownToStack } from '../../../base/handler-bugs.js';
-import type { LogFields, Logger } from '../../../base/logger.js';
+import { isBytes } from '../../../base/data.ts';
+import { errorText, readField } from '../../../base/errors.ts';
+import { logHandlerBug, thrownToStack } from '../../../base/handler-bugs.ts';
+import type { LogFields, Logger } from '../../../base/logger.ts';
 import type {
   DeviceClient,
   DeviceCommand,
@@ -11,9 +11,9 @@ import type {
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
-} from '../api/device.js';
-import { TenantProtocol } from './tenant-protocol.js';
-import { findTenant } from '../../../base/tenant-names.js';
+} from '../api/device.ts';
+import { TenantProtocol } from './tenant-protocol.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
 
 /**
  * Wraps the device protocol of a gateway, which may be user code and whose input comes from devices. An exception, or a

@@ -1,11 +1,11 @@
-import type { Revocations } from '../../../cluster/access/revocations.js';
-import type { Clock } from '../../../base/clock.js';
-import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.js';
-import type { ClientCharges } from './client-charges.js';
-import type { DeviceCommands } from './device-commands.js';
-import type { DevicePublisher } from './device-publisher.js';
-import type { DirectoryRequestDeps } from './directory-requests.js';
-import type { GuardedProtocol } from './guarded-protocol.js';
+import type { Revocations } from '../../../cluster/access/revocations.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.ts';
+import type { ClientCharges } from './client-charges.ts';
+import type { DeviceCommands } from './device-commands.ts';
+import type { DevicePublisher } from './device-publisher.ts';
+import type { DirectoryRequestDeps } from './directory-requests.ts';
+import type { GuardedProtocol } from './guarded-protocol.ts';
 
 /**
  * Verifies that a client is the device that it claims to be, with a timeout. Resolves with the reason for a refusal, or

@@ -1,10 +1,10 @@
-import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { deviceTopics, jsonTopicOwners } from '../../../cluster/access/device-topics.js';
-import { isDate } from '../../../base/data.js';
-import { findJsonError } from '../../../base/json-data.js';
-import { parseJson } from '../../../base/parse-json.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { isResponseFilter } from '../api/response-filter.js';
+import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
+import { deviceTopics, jsonTopicOwners } from '../../../cluster/access/device-topics.ts';
+import { isDate } from '../../../base/data.ts';
+import { findJsonError } from '../../../base/json-data.ts';
+import { parseJson } from '../../../base/parse-json.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { isResponseFilter } from '../api/response-filter.ts';
 import type {
   DecodedItem,
   DeviceClient,
@@ -14,9 +14,9 @@ import type {
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
-} from '../api/device.js';
-import { isJsonTooDense, tooDenseText } from '../../../base/json-size.js';
-import { decodeRequest, requestNames } from './json-requests.js';
+} from '../api/device.ts';
+import { isJsonTooDense, tooDenseText } from '../../../base/json-size.ts';
+import { decodeRequest, requestNames } from './json-requests.ts';
 
 /**
  * The protocol of devices that send JSON on topics, such as MQTT topics. The topic names the device, so the client id

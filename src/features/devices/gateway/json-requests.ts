@@ -4,11 +4,11 @@
  * goes to `{product}/{device}/answer/{name}`, with the offset appended for a file chunk. A `ticket` is the signed token
  * that grants access to one file.
  */
-import { deviceTopics } from '../../../cluster/access/device-topics.js';
-import { isRecord } from '../../../config/field-errors.js';
-import { textToBytes } from '../../../base/text.js';
-import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.js';
-import type { DeviceServiceRequest } from '../api/service-requests.js';
+import { deviceTopics } from '../../../cluster/access/device-topics.ts';
+import { isRecord } from '../../../config/field-errors.ts';
+import { textToBytes } from '../../../base/text.ts';
+import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.ts';
+import type { DeviceServiceRequest } from '../api/service-requests.ts';
 
 /** The request names that can follow `{product}/{device}/ask/`. */
 export const requestNames: ReadonlySet<string> = new Set(['wanted', 'file', 'firmware', 'provision']);

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { findTimesInZone, type Offsets, toTimeInZone } from '../../../base/time/zone-offsets.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { findTimesInZone, type Offsets, toTimeInZone } from '../../../base/time/zone-offsets.ts';
 
 /**
  * The last reading (timestamped message) of a device. `timeMs` is its UTC time, and `stepMs` is its distance from the

@@ -4,10 +4,10 @@
  * such as the children behind a parent device (`via`). A device is kicked when the cluster disconnects it on purpose,
  * for example because its login was revoked.
  */
-import { hashText } from '../../../base/hash.js';
-import { SplitMap } from '../../../base/collections/split-map.js';
-import type { SenderPace, TopicMemo } from '../../../state/sinks/api.js';
-import { reportTopic } from '../api/device-topic.js';
+import { hashText } from '../../../base/hash.ts';
+import { SplitMap } from '../../../base/collections/split-map.ts';
+import type { SenderPace, TopicMemo } from '../../../state/sinks/api.ts';
+import { reportTopic } from '../api/device-topic.ts';
 import type {
   DisconnectReason,
   DeviceClient,
@@ -18,13 +18,13 @@ import type {
   NetworkComponent,
   SessionEvent,
   Sessions,
-} from '../api/device.js';
-import type { AttachedDevice, PortCommand, PortReply } from '../api.js';
-import type { Products } from '../api/node-products.js';
-import { refToName } from '../directory/device-name.js';
-import type { GatewayHost, Relay } from '../directory/gateway-host.js';
-import type { GatewayCounters } from './gateway-counters.js';
-import type { ClientCharges } from './client-charges.js';
+} from '../api/device.ts';
+import type { AttachedDevice, PortCommand, PortReply } from '../api.ts';
+import type { Products } from '../api/node-products.ts';
+import { refToName } from '../directory/device-name.ts';
+import type { GatewayHost, Relay } from '../directory/gateway-host.ts';
+import type { GatewayCounters } from './gateway-counters.ts';
+import type { ClientCharges } from './client-charges.ts';
 
 export interface OnlineDevicesDeps {
   /** This node's side of the device directory. It announces online devices to the cluster, and stores their values. */

@@ -2,10 +2,10 @@
  * Prepares a message that contains many readings of one device, such as those that it buffered while offline, for
  * publishing by the gateway. Each reading is one report item: the values of the device at one time.
  */
-import { skewMsMax } from '../api/machine/report-order.js';
-import { findEpochMs } from '../../../base/time/epoch.js';
-import type { DecodedItem } from '../api/device.js';
-import type { Products } from '../api/node-products.js';
+import { skewMsMax } from '../api/machine/report-order.ts';
+import { findEpochMs } from '../../../base/time/epoch.ts';
+import type { DecodedItem } from '../api/device.ts';
+import type { Products } from '../api/node-products.ts';
 
 type Report = DecodedItem & { readonly kind: 'report' };
 

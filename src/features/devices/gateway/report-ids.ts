@@ -1,5 +1,5 @@
-import { isData } from '../../../base/data.js';
-import type { DeviceMessage, TransportMessage } from '../api/device.js';
+import { isData } from '../../../base/data.ts';
+import type { DeviceMessage, TransportMessage } from '../api/device.ts';
 
 /** For each message, how often each serialized report has occurred in it. This gives identical reports distinct ids. */
 const counts = new WeakMap<TransportMessage, Map<string, number>>();

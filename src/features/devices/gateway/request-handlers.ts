@@ -1,12 +1,12 @@
-import type { FeatureHost } from '../../../host/feature.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { serviceOverrides, type DeviceServices, deviceServices } from '../api/device-services.js';
-import { rolloutHooksOf } from '../api/message-hold.js';
-import { loadProvisioner } from '../api/provisioning.js';
-import type { NodeDevices } from '../directory/node-devices.js';
-import type { GatewayDeps } from './device-gateway.js';
-import { ServiceRequestHandler } from './service-request-handler.js';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { serviceOverrides, type DeviceServices, deviceServices } from '../api/device-services.ts';
+import { rolloutHooksOf } from '../api/message-hold.ts';
+import { loadProvisioner } from '../api/provisioning.ts';
+import type { NodeDevices } from '../directory/node-devices.ts';
+import type { GatewayDeps } from './device-gateway.ts';
+import { ServiceRequestHandler } from './service-request-handler.ts';
 
 /**
  * Connects a gateway to the other features of its node: the device directory, the services that devices can call for

@@ -1,6 +1,6 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { within } from '../../../base/time/waiting.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { within } from '../../../base/time/waiting.ts';
 
 /** Limits on the requests of all devices of a node together. */
 export const requestLimits = {

@@ -1,10 +1,10 @@
-import type { DecodedItem, DeviceClient, DeviceOrigin, DeviceRef, DeviceSession, Sessions } from '../api/device.js';
-import { refToName } from '../directory/device-name.js';
-import type { GatewayHost } from '../directory/gateway-host.js';
-import { goodValues } from '../directory/good-values.js';
-import { type DevicePublisher, findReportTimeMs } from './device-publisher.js';
-import type { OnlineDevices } from './online-devices.js';
-import { RetainedStates } from './retained-states.js';
+import type { DecodedItem, DeviceClient, DeviceOrigin, DeviceRef, DeviceSession, Sessions } from '../api/device.ts';
+import { refToName } from '../directory/device-name.ts';
+import type { GatewayHost } from '../directory/gateway-host.ts';
+import { goodValues } from '../directory/good-values.ts';
+import { type DevicePublisher, findReportTimeMs } from './device-publisher.ts';
+import type { OnlineDevices } from './online-devices.ts';
+import { RetainedStates } from './retained-states.ts';
 
 export interface RetainedDeps {
   readonly host: GatewayHost;

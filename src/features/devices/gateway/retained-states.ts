@@ -3,9 +3,9 @@
  * file decides from them which devices are online and what their latest values are. A live message is one that is not
  * such a replay. A parent (`via`) is a device that carries the messages of its children.
  */
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { DecodedItem, DeviceOrigin, DeviceRef } from '../api/device.js';
-import { orderKeyOf } from './online-devices.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { DecodedItem, DeviceOrigin, DeviceRef } from '../api/device.ts';
+import { orderKeyOf } from './online-devices.ts';
 
 /** The items of a retained message that still apply. Its events and replies are stale. */
 export type RetainedItem = Extract<DecodedItem, { kind: 'report' | 'online' | 'offline' }>;

@@ -2,8 +2,8 @@
  * Some devices repeat their password or token in their reports. The gateway removes such values before publishing, so
  * that a reader of the events or the history cannot log in as the device.
  */
-import { hasFields } from '../../../base/value-paths.js';
-import { dataDepthMax } from '../../../base/data.js';
+import { hasFields } from '../../../base/value-paths.ts';
+import { dataDepthMax } from '../../../base/data.ts';
 
 type SecretCheck = (text: string) => boolean;
 

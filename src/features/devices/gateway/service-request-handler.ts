@@ -1,14 +1,14 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { loadOnce } from '../../../base/load-once.js';
-import type { DeviceServices, FilePart } from '../api/device-services.js';
-import type { DeviceClient, DeviceRef, DirectoryAnswer } from '../api/device.js';
-import type { DeviceServiceRequest } from '../api/service-requests.js';
-import { refToName } from '../directory/device-name.js';
-import type { Provisioner } from '../provisioning/provisioner.js';
-import { orderKeyOf } from './online-devices.js';
-import { RequestLimiter } from './request-limiter.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { loadOnce } from '../../../base/load-once.ts';
+import type { DeviceServices, FilePart } from '../api/device-services.ts';
+import type { DeviceClient, DeviceRef, DirectoryAnswer } from '../api/device.ts';
+import type { DeviceServiceRequest } from '../api/service-requests.ts';
+import { refToName } from '../directory/device-name.ts';
+import type { Provisioner } from '../provisioning/provisioner.ts';
+import { orderKeyOf } from './online-devices.ts';
+import { RequestLimiter } from './request-limiter.ts';
 
 /** Max bytes of a file in one response. */
 const chunkBytesMax = 256 * 1024;

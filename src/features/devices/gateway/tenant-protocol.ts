@@ -1,4 +1,4 @@
-import { findTenant, readLoginName, toClusterName, toOwnName } from '../../../base/tenant-names.js';
+import { findTenant, readLoginName, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -11,9 +11,9 @@ import type {
   DirectoryAnswer,
   EncodedCommand,
   TransportMessage,
-} from '../api/device.js';
-import { CombinedProtocol } from '../protocols/combined-protocol.js';
-import { JsonProtocol } from './json-protocol.js';
+} from '../api/device.ts';
+import { CombinedProtocol } from '../protocols/combined-protocol.ts';
+import { JsonProtocol } from './json-protocol.ts';
 
 /**
  * The device protocol for the clients of tenants, the customers who share a cluster in isolation. It wraps the built-in

@@ -1,5 +1,5 @@
-import type { Admission, ConnectAttempt } from '../api/device.js';
-import { findDeviceByName } from '../gateway/frame-items.js';
+import type { Admission, ConnectAttempt } from '../api/device.ts';
+import { findDeviceByName } from '../gateway/frame-items.ts';
 
 /** Admits a client as the device in its certificate: the first name of the form `product/id`. */
 export function admitCertificate({ certificate }: ConnectAttempt): Admission {

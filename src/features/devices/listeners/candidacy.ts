@@ -1,10 +1,10 @@
-import { after } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import type { RegistryLock } from '../../../state/registry/api.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import type { Registry } from '../../../state/registry/api.js';
-import { registry as registryFeature } from '../../../state/registry/feature.js';
+import { after } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import type { RegistryLock } from '../../../state/registry/api.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import type { Registry } from '../../../state/registry/api.ts';
+import { registry as registryFeature } from '../../../state/registry/feature.ts';
 
 /**
  * This node's participation in the election of the one node that runs a listener. It is used for listeners that connect

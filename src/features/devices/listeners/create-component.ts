@@ -1,24 +1,24 @@
-import { read } from '../../../config/read.js';
-import { must } from '../../../base/assert.js';
-import { textToBytes } from '../../../base/text.js';
-import { GuardedProtocol } from '../gateway/guarded-protocol.js';
-import { type Accept, admitAll, type ComponentContext } from '../network/clients/component-context.js';
-import { type ConnectionHandler, Redialer } from '../network/clients/redialer.js';
-import { type ConnectionService, SocketComponent } from '../network/clients/socket-component.js';
-import { Framer } from '../network/framing/framer.js';
-import type { ModbusPlan } from '../network/modbus/modbus-plan.js';
-import { ModbusPoller } from '../network/modbus/modbus-poller.js';
-import { ModemService } from '../network/modbus/modem-service.js';
-import { BrokerClient, type BrokerClientOptions } from '../network/mqtt-client/broker-client.js';
-import { createSharedRoute } from '../network/mqtt-client/shared-route.js';
-import { frameConnection } from '../network/tcp/framed-connection.js';
-import { createTcpService } from '../network/tcp/tcp-service.js';
-import { createUdpService } from '../network/udp/udp-service.js';
-import type { Connections } from '../../../io/transport/connections.js';
-import type { DeviceProtocol, Framing, NetworkComponent } from '../api/device.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { ListenerPlan } from './listener-plan.js';
-import { serialFields } from './options.js';
+import { read } from '../../../config/read.ts';
+import { must } from '../../../base/assert.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { GuardedProtocol } from '../gateway/guarded-protocol.ts';
+import { type Accept, admitAll, type ComponentContext } from '../network/clients/component-context.ts';
+import { type ConnectionHandler, Redialer } from '../network/clients/redialer.ts';
+import { type ConnectionService, SocketComponent } from '../network/clients/socket-component.ts';
+import { Framer } from '../network/framing/framer.ts';
+import type { ModbusPlan } from '../network/modbus/modbus-plan.ts';
+import { ModbusPoller } from '../network/modbus/modbus-poller.ts';
+import { ModemService } from '../network/modbus/modem-service.ts';
+import { BrokerClient, type BrokerClientOptions } from '../network/mqtt-client/broker-client.ts';
+import { createSharedRoute } from '../network/mqtt-client/shared-route.ts';
+import { frameConnection } from '../network/tcp/framed-connection.ts';
+import { createTcpService } from '../network/tcp/tcp-service.ts';
+import { createUdpService } from '../network/udp/udp-service.ts';
+import type { Connections } from '../../../io/transport/connections.ts';
+import type { DeviceProtocol, Framing, NetworkComponent } from '../api/device.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { ListenerPlan } from './listener-plan.ts';
+import { serialFields } from './options.ts';
 
 export interface ComponentDeps {
   readonly node: HostNode;
@@ -47,7 +47,7 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
   if (transport.kind === 'modbus') return dial(createModbusHandler(context, transport.polls));
   if (transport.kind === 'modems') return listen((accept) => new ModemService(context, accept, transport.polls));
   if (transport.kind === 'serial') {
-    const open = await (await import('../../../io/transport/serial-lines.js')).loadSerialLines();
+    const open = await (await import('../../../io/transport/serial-lines.ts')).loadSerialLines();
     const settings = read(serialFields, options, { allowsUnknown: true });
     return new Redialer(context, {
       kind: scheme,
@@ -57,11 +57,11 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
     });
   }
   if (transport.kind === 'http') {
-    const { HttpService } = await import('../network/http/http-service.js');
+    const { HttpService } = await import('../network/http/http-service.ts');
     return listen((accept) => new HttpService(context, accept));
   }
   if (transport.kind === 'ws') {
-    const { WebSocketService } = await import('../network/http/websocket-service.js');
+    const { WebSocketService } = await import('../network/http/websocket-service.ts');
     return listen((accept) => new WebSocketService(context, accept, options.origins));
   }
   const socketPlan = { kind: scheme, address, datagrams: node.parts.deviceDatagrams };
@@ -71,7 +71,7 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
       receive: (accept, socket) => createUdpService(context, accept, socket),
     });
   }
-  const { CoapService } = await import('../network/coap/coap-service.js');
+  const { CoapService } = await import('../network/coap/coap-service.ts');
   return new SocketComponent(context, {
     ...socketPlan,
     receive: (accept, socket) => new CoapService(context, accept, socket),

@@ -4,17 +4,17 @@
  * scheme of the URL selects the transport. The checks also refuse a listener that other machines could reach without
  * authentication.
  */
-import { type Address, findAddress, isLoopbackHost } from '../../../base/address.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findDeviceByName } from '../gateway/frame-items.js';
-import { JsonProtocol } from '../gateway/json-protocol.js';
-import type { ModbusPlan } from '../network/modbus/modbus-plan.js';
-import type { DeviceProtocol, DeviceRef, Framing } from '../api/device.js';
-import { checkObject, optionError } from '../../../base/option-checks.js';
-import { fields } from '../../../config/kinds.js';
-import { read } from '../../../config/read.js';
-import { certificateFields, clientTls, serverTlsFields } from '../../../io/tls/tls-fields.js';
-import { framingField } from '../network/framing/framing-field.js';
+import { type Address, findAddress, isLoopbackHost } from '../../../base/address.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findDeviceByName } from '../gateway/frame-items.ts';
+import { JsonProtocol } from '../gateway/json-protocol.ts';
+import type { ModbusPlan } from '../network/modbus/modbus-plan.ts';
+import type { DeviceProtocol, DeviceRef, Framing } from '../api/device.ts';
+import { checkObject, optionError } from '../../../base/option-checks.ts';
+import { fields } from '../../../config/kinds.ts';
+import { read } from '../../../config/read.ts';
+import { certificateFields, clientTls, serverTlsFields } from '../../../io/tls/tls-fields.ts';
+import { framingField } from '../network/framing/framing-field.ts';
 import {
   commonFields,
   type DeviceListenerOptions,
@@ -22,8 +22,8 @@ import {
   listenerLimits,
   type ListenerSettings,
   transportShapes,
-} from './options.js';
-import { planModbus } from './plan-modbus.js';
+} from './options.ts';
+import { planModbus } from './plan-modbus.ts';
 
 /**
  * A transport and its specific settings. `modbus` dials a Modbus device, whereas `modems` listens for modems that dial

@@ -3,22 +3,22 @@
  * run. This file converts such a document to the options of a device listener, validates it, and starts and updates the
  * listener.
  */
-import { ClusterError, readField } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import type { ResourceDocument, RunningResource } from '../../../host/resource-kind.js';
-import { isSupervised } from '../../../io/transport/socket-listening.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { runInOneProcess } from '../../../host/run-in-one-process.js';
-import { type ListenerResources, protocolOfDocument, readWithoutCode } from '../api/document-protocol.js';
-import { importCode } from '../../../state/resources/api/resource-code.js';
-import { Candidacy } from './candidacy.js';
-import { type DeviceListenerOptions, listenerResource } from './options.js';
-import { planListener } from './listener-plan.js';
-import { RunningListener } from './running-listener.js';
-import type { Resolved, Variables } from '../../../config/field.js';
-import { readDocument } from '../../../config/read.js';
-import { readAnySpelling } from '../../../config/similar-names.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import type { ResourceDocument, RunningResource } from '../../../host/resource-kind.ts';
+import { isSupervised } from '../../../io/transport/socket-listening.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { runInOneProcess } from '../../../host/run-in-one-process.ts';
+import { type ListenerResources, protocolOfDocument, readWithoutCode } from '../api/document-protocol.ts';
+import { importCode } from '../../../state/resources/api/resource-code.ts';
+import { Candidacy } from './candidacy.ts';
+import { type DeviceListenerOptions, listenerResource } from './options.ts';
+import { planListener } from './listener-plan.ts';
+import { RunningListener } from './running-listener.ts';
+import type { Resolved, Variables } from '../../../config/field.ts';
+import { readDocument } from '../../../config/read.ts';
+import { readAnySpelling } from '../../../config/similar-names.ts';
 
 /** Validates the document of a listener. Rejects if it is invalid. */
 export async function checkListener(

@@ -1,16 +1,16 @@
-import { must } from '../../../base/assert.js';
-import type { Connections } from '../../../io/transport/connections.js';
-import { type Layer, LayeredListener } from '../../../io/transport/layered-listener.js';
-import { TlsLayer } from '../../../io/transport/tls-layer.js';
-import type { HostParts } from '../../../host/host-parts.js';
-import { defaultLimits, type ListenerPlan } from './listener-plan.js';
-import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import { watchCertificates } from '../../../io/tls/certificates.js';
-import { clientCertificates, toConnectTls } from '../../../io/tls/tls-options.js';
-import { TlsConnections } from '../../../io/transport/tls-connections.js';
-import { findRemoteIp, isInRange } from '../../../base/ip-range.js';
-import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
-import { createProxyLayer } from '../../../io/transport/proxy-layer.js';
+import { must } from '../../../base/assert.ts';
+import type { Connections } from '../../../io/transport/connections.ts';
+import { type Layer, LayeredListener } from '../../../io/transport/layered-listener.ts';
+import { TlsLayer } from '../../../io/transport/tls-layer.ts';
+import type { HostParts } from '../../../host/host-parts.ts';
+import { defaultLimits, type ListenerPlan } from './listener-plan.ts';
+import { WatchedFiles } from '../../../io/nodejs/watched-files.ts';
+import { watchCertificates } from '../../../io/tls/certificates.ts';
+import { clientCertificates, toConnectTls } from '../../../io/tls/tls-options.ts';
+import { TlsConnections } from '../../../io/transport/tls-connections.ts';
+import { findRemoteIp, isInRange } from '../../../base/ip-range.ts';
+import { proxiesToRanges } from '../../../io/transport/proxies-field.ts';
+import { createProxyLayer } from '../../../io/transport/proxy-layer.ts';
 
 /**
  * Opens the TCP sockets of one device listener, incoming or outgoing, and adds the PROXY protocol and TLS if its

@@ -1,22 +1,22 @@
 import { isDeepStrictEqual } from 'node:util';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
-import { replicationOptionOf } from '../../../host/replication-factor.js';
-import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { createGateway, type NodeGateway } from '../api/gateway.js';
-import { createComponent } from './create-component.js';
-import { defaultLimits, type ListenerPlan, needsSecrets, trustsAllCertificates } from './listener-plan.js';
-import { admitCertificate } from './admit-certificate.js';
-import { ListenerSockets } from './listener-sockets.js';
-import { devicesOf } from '../api/directory.js';
-import { gatewayLimits } from '../api/gateway-options.js';
-import { guessesOf } from '../../../host/node-guesses.js';
-import { limitGuesses } from '../api/limit-guesses.js';
-import { openDeviceLogin } from '../api/provisioning.js';
-import { refuseRevoked } from '../api/refuse-revoked.js';
-import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
-import { thrownToFields } from '../../../base/handler-bugs.js';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.ts';
+import { replicationOptionOf } from '../../../host/replication-factor.ts';
+import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { createGateway, type NodeGateway } from '../api/gateway.ts';
+import { createComponent } from './create-component.ts';
+import { defaultLimits, type ListenerPlan, needsSecrets, trustsAllCertificates } from './listener-plan.ts';
+import { admitCertificate } from './admit-certificate.ts';
+import { ListenerSockets } from './listener-sockets.ts';
+import { devicesOf } from '../api/directory.ts';
+import { gatewayLimits } from '../api/gateway-options.ts';
+import { guessesOf } from '../../../host/node-guesses.ts';
+import { limitGuesses } from '../api/limit-guesses.ts';
+import { openDeviceLogin } from '../api/provisioning.ts';
+import { refuseRevoked } from '../api/refuse-revoked.ts';
+import { proxiesToRanges } from '../../../io/transport/proxies-field.ts';
+import { thrownToFields } from '../../../base/handler-bugs.ts';
 
 /**
  * A device listener on one socket. It combines a network component, which handles the transport, with a gateway, which
@@ -40,7 +40,7 @@ export async function openDeviceListener(node: HostNode, initialPlan: ListenerPl
   const connections = new ListenerSockets(node.parts);
   // Only CoAP and HTTP declare the content format of a body.
   const hasFormats = plan.transport.kind === 'coap' || plan.transport.kind === 'http';
-  const formats = hasFormats ? await import('../formats/decode-formats.js') : undefined;
+  const formats = hasFormats ? await import('../formats/decode-formats.ts') : undefined;
   const protocol = createDelegatingProtocol(
     () => plan,
     (message, client) =>

@@ -1,4 +1,4 @@
-import type { Given, Resolved } from '../../../config/field.js';
+import type { Given, Resolved } from '../../../config/field.ts';
 import {
   boolean,
   callback,
@@ -12,13 +12,13 @@ import {
   secret,
   size,
   text,
-} from '../../../config/kinds.js';
-import { clientTls, serverTlsFields } from '../../../io/tls/tls-fields.js';
-import type { Authenticate } from '../api/device.js';
-import { gatewayFields, moduleFields } from '../api/gateway-options.js';
-import { deviceFrameBytesMax, framingField, textOrBytes } from '../network/framing/framing-field.js';
-import { registerFields } from '../network/modbus/register-table.js';
-import { proxiesField } from '../../../io/transport/proxies-field.js';
+} from '../../../config/kinds.ts';
+import { clientTls, serverTlsFields } from '../../../io/tls/tls-fields.ts';
+import type { Authenticate } from '../api/device.ts';
+import { gatewayFields, moduleFields } from '../api/gateway-options.ts';
+import { deviceFrameBytesMax, framingField, textOrBytes } from '../network/framing/framing-field.ts';
+import { registerFields } from '../network/modbus/register-table.ts';
+import { proxiesField } from '../../../io/transport/proxies-field.ts';
 
 /** The limits of a listener. They can change while it runs. */
 export const listenerLimits = fields({

@@ -1,15 +1,15 @@
-import { read } from '../../../config/read.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { checkInteger, optionError } from '../../../base/option-checks.js';
-import { textToBytes } from '../../../base/text.js';
-import { hexToBytes } from '../../../expression/built-in-functions.js';
-import type { DeviceProtocol } from '../api/device.js';
-import { findDeviceByName } from '../gateway/frame-items.js';
-import { greetingBytesMax, type Modem, type ModbusPlan } from '../network/modbus/modbus-plan.js';
-import { createModbusProtocol } from '../network/modbus/modbus-protocol.js';
-import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.js';
-import { type ListenerSettings, modbusFields, serialFields } from './options.js';
+import { read } from '../../../config/read.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkInteger, optionError } from '../../../base/option-checks.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { hexToBytes } from '../../../expression/built-in-functions.ts';
+import type { DeviceProtocol } from '../api/device.ts';
+import { findDeviceByName } from '../gateway/frame-items.ts';
+import { greetingBytesMax, type Modem, type ModbusPlan } from '../network/modbus/modbus-plan.ts';
+import { createModbusProtocol } from '../network/modbus/modbus-protocol.ts';
+import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.ts';
+import { type ListenerSettings, modbusFields, serialFields } from './options.ts';
 
 /**
  * Validates the options of a Modbus listener, and derives its protocol and its polling schedule. Throws

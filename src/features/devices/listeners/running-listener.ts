@@ -1,12 +1,12 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import type { GatewayStats } from '../gateway/gateway-counters.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { DeviceListenerOptions } from './options.js';
-import { type ListenerPlan, planListener } from './listener-plan.js';
-import { ListenerSockets } from './listener-sockets.js';
-import { type OpenDeviceListener, openDeviceListener } from './open-device-listener.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import type { GatewayStats } from '../gateway/gateway-counters.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { DeviceListenerOptions } from './options.ts';
+import { type ListenerPlan, planListener } from './listener-plan.ts';
+import { ListenerSockets } from './listener-sockets.ts';
+import { type OpenDeviceListener, openDeviceListener } from './open-device-listener.ts';
 
 /** A running listener, which connects the devices of one address to one node. */
 export interface DeviceListener {

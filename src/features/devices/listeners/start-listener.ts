@@ -1,8 +1,8 @@
-import type { HostNode } from '../../../host/host-node.js';
-import { checkRunning } from '../../../host/running-node.js';
-import type { DeviceListenerOptions } from './options.js';
-import type { DeviceListener } from './running-listener.js';
-import { toBuiltInNode } from '../../../host/host-of.js';
+import type { HostNode } from '../../../host/host-node.ts';
+import { checkRunning } from '../../../host/running-node.ts';
+import type { DeviceListenerOptions } from './options.ts';
+import type { DeviceListener } from './running-listener.ts';
+import { toBuiltInNode } from '../../../host/host-of.ts';
 
 /**
  * Connects devices to a running node by TCP, UDP, HTTP, WebSocket, CoAP, Modbus or an existing MQTT broker. Rejects
@@ -13,6 +13,6 @@ import { toBuiltInNode } from '../../../host/host-of.js';
  */
 export async function startListener(node: HostNode, options: DeviceListenerOptions): Promise<DeviceListener> {
   checkRunning(node);
-  const { RunningListener } = await import('./running-listener.js');
+  const { RunningListener } = await import('./running-listener.ts');
   return RunningListener.start(toBuiltInNode(node), options);
 }

@@ -5,7 +5,7 @@
  * connected sends the owner a claim, such as "online at node A" or "offline". Claims can arrive late or conflict, as
  * when a device reconnects to another node, so the owner uses these pure functions to decide which one to store.
  */
-import type { DeviceState } from '../api/device.js';
+import type { DeviceState } from '../api/device.ts';
 
 /** One node's statement about the online state of a device. */
 export interface Claim {

@@ -1,4 +1,4 @@
-import { reconnectGraceMs } from '../api/machine/reconnect-grace.js';
+import { reconnectGraceMs } from '../api/machine/reconnect-grace.ts';
 
 /** An interval in which devices could reach the cluster. */
 export type Span = readonly [fromMs: number, toMs: number];

@@ -1,9 +1,9 @@
-import { findNumber } from '../../../config/read-leaf.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
-import type { DocumentField } from './document-field.js';
-import { readEach, readListed, readRange } from './native-model.js';
+import { findNumber } from '../../../config/read-leaf.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.ts';
+import type { DocumentField } from './document-field.ts';
+import { readEach, readListed, readRange } from './native-model.ts';
 
 /**
  * Converts a thing model (TSL) of Aliyun IoT, in its complete or its simplified form, to the model of a product: the

@@ -1,10 +1,10 @@
-import { dataDepthMax } from '../../../base/data.js';
-import { ClusterError } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import { parseExactJson } from '../../../base/parse-json.js';
-import type { ProductModel, ValueModel } from '../api/product.js';
-import { findOwn } from './document-field.js';
-import { listNames, ValueCheck } from './value-check.js';
+import { dataDepthMax } from '../../../base/data.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import { parseExactJson } from '../../../base/parse-json.ts';
+import type { ProductModel, ValueModel } from '../api/product.ts';
+import { findOwn } from './document-field.ts';
+import { listNames, ValueCheck } from './value-check.ts';
 
 type Settings = Readonly<Record<string, unknown>>;
 

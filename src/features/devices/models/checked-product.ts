@@ -1,13 +1,13 @@
-import { isRecord } from '../../../config/field-errors.js';
-import type { Logger } from '../../../base/logger.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import type { Counter, Metrics } from '../../../io/metrics/api.js';
-import type { Checked, Product, ProductModel, Provisioning, ValueModel } from '../api/product.js';
-import { findProvisioning } from '../provisioning/read-provisioning.js';
-import { findOwn } from './document-field.js';
-import { createTimeFinder } from './device-time.js';
-import { listNames, ValueCheck } from './value-check.js';
-import { deviceMetrics } from '../device-metrics.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import type { Counter, Metrics } from '../../../io/metrics/api.ts';
+import type { Checked, Product, ProductModel, Provisioning, ValueModel } from '../api/product.ts';
+import { findProvisioning } from '../provisioning/read-provisioning.ts';
+import { findOwn } from './document-field.ts';
+import { createTimeFinder } from './device-time.ts';
+import { listNames, ValueCheck } from './value-check.ts';
+import { deviceMetrics } from '../device-metrics.ts';
 
 /** The metrics and the logger to which a product reports invalid values. */
 export interface ProductDeps {

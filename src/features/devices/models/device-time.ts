@@ -2,12 +2,12 @@
  * Reads the timestamp that a device puts into its own report, so that the report is stored with the time of measurement
  * instead of the time of arrival.
  */
-import { findNumber } from '../../../config/read-leaf.js';
-import { isDate } from '../../../base/data.js';
-import { readField } from '../../../base/errors.js';
-import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.js';
-import { type Offsets, toTimeInZone, zoneToOffsets } from '../../../base/time/zone-offsets.js';
-import type { Product, ProductPolicy } from '../api/product.js';
+import { findNumber } from '../../../config/read-leaf.ts';
+import { isDate } from '../../../base/data.ts';
+import { readField } from '../../../base/errors.ts';
+import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.ts';
+import { type Offsets, toTimeInZone, zoneToOffsets } from '../../../base/time/zone-offsets.ts';
+import type { Product, ProductPolicy } from '../api/product.ts';
 
 /** Common names of the timestamp field in a report. */
 const commonTimeFields = ['ts', 'time', 'timestamp', 'timeMs', 'datetime'];

@@ -1,4 +1,4 @@
-import { isRecord, pathToText } from '../../../config/field-errors.js';
+import { isRecord, pathToText } from '../../../config/field-errors.ts';
 import type {
   Field,
   FieldError,
@@ -8,12 +8,12 @@ import type {
   Resolved,
   ResolvedShape,
   Shape,
-} from '../../../config/field.js';
-import { boolean, choice, number, text } from '../../../config/kinds.js';
-import { readValue } from '../../../config/read.js';
-import { findSpelling } from '../../../config/similar-names.js';
-import { ClusterError } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
+} from '../../../config/field.ts';
+import { boolean, choice, number, text } from '../../../config/kinds.ts';
+import { readValue } from '../../../config/read.ts';
+import { findSpelling } from '../../../config/similar-names.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
 
 const scalarFields = { text: text(), number: number(), flag: boolean() };
 

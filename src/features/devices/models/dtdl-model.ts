@@ -1,9 +1,9 @@
-import { isRecord } from '../../../config/field-errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import type { CommandModel, ThingModel, ValueModel } from '../api/product.js';
-import type { DocumentField } from './document-field.js';
-import { readEach, readListed } from './native-model.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { CommandModel, ThingModel, ValueModel } from '../api/product.ts';
+import type { DocumentField } from './document-field.ts';
+import { readEach, readListed } from './native-model.ts';
 
 /**
  * Converts a model in DTDL 2, Azure's Digital Twins Definition Language, to the properties and commands of a product.

@@ -1,8 +1,8 @@
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
-import type { DocumentField } from './document-field.js';
-import { readListed, readRange } from './native-model.js';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.ts';
+import type { DocumentField } from './document-field.ts';
+import { readListed, readRange } from './native-model.ts';
 
 /**
  * Converts the thing model that the IoT platform JetLinks exports to the model of a product: the properties, events and

@@ -1,10 +1,10 @@
-import { isRecord } from '../../../config/field-errors.js';
-import { findSpelling } from '../../../config/similar-names.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import type { CommandModel, EventModel, ProductModel, ThingModel, ValueModel } from '../api/product.js';
-import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
-import type { DocumentField } from './document-field.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import { findSpelling } from '../../../config/similar-names.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { CommandModel, EventModel, ProductModel, ThingModel, ValueModel } from '../api/product.ts';
+import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.ts';
+import type { DocumentField } from './document-field.ts';
 
 /**
  * Reads the model of a product (a kind of device) in the native YAML format of scalebus: its `properties`, `events`,

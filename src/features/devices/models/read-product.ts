@@ -1,16 +1,16 @@
-import type { Variables } from '../../../config/field.js';
-import { errorText } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { parseJsonInSlices } from '../../../base/sliced-json.js';
-import { joinSteps, type Sliced } from '../../../base/time/slices.js';
-import type { ProductModel, ThingModel } from '../api/product.js';
-import { productFields } from '../products/product-fields.js';
-import { readProvisioning } from '../provisioning/read-provisioning.js';
-import { readAliyunModel } from './aliyun-model.js';
-import { DocumentField } from './document-field.js';
-import { readDtdlModel } from './dtdl-model.js';
-import { readJetLinksModel } from './jetlinks-model.js';
-import { readNativeModel } from './native-model.js';
+import type { Variables } from '../../../config/field.ts';
+import { errorText } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { parseJsonInSlices } from '../../../base/sliced-json.ts';
+import { joinSteps, type Sliced } from '../../../base/time/slices.ts';
+import type { ProductModel, ThingModel } from '../api/product.ts';
+import { productFields } from '../products/product-fields.ts';
+import { readProvisioning } from '../provisioning/read-provisioning.ts';
+import { readAliyunModel } from './aliyun-model.ts';
+import { DocumentField } from './document-field.ts';
+import { readDtdlModel } from './dtdl-model.ts';
+import { readJetLinksModel } from './jetlinks-model.ts';
+import { readNativeModel } from './native-model.ts';
 
 const membersPerSlice = 100;
 

@@ -1,10 +1,10 @@
-import { isRecord } from '../../../config/field-errors.js';
-import { findNumber } from '../../../config/read-leaf.js';
-import { isDate } from '../../../base/data.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import { findEpochMs } from '../../../base/time/epoch.js';
-import type { ValueModel } from '../api/product.js';
-import { findOwn } from './document-field.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import { findNumber } from '../../../config/read-leaf.ts';
+import { isDate } from '../../../base/data.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import { findEpochMs } from '../../../base/time/epoch.ts';
+import type { ValueModel } from '../api/product.ts';
+import { findOwn } from './document-field.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

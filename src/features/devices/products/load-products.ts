@@ -1,6 +1,6 @@
-import type { ProductModel } from '../api/product.js';
-import type { ResourceSource } from '../../../state/resources/api.js';
-import type { HostNode } from '../../../host/host-node.js';
+import type { ProductModel } from '../api/product.ts';
+import type { ResourceSource } from '../../../state/resources/api.ts';
+import type { HostNode } from '../../../host/host-node.ts';
 
 /**
  * Loads products from files or directories into one node, without a registry. Load the same ones on every node. Rejects
@@ -13,7 +13,7 @@ export async function loadProducts(
   node: HostNode,
   sources: readonly (string | ResourceSource)[],
 ): Promise<readonly ProductModel[]> {
-  const { addProducts, readProductFiles } = await import('./product-files.js');
+  const { addProducts, readProductFiles } = await import('./product-files.ts');
   const warn = (warning: string): void =>
     node.parts.logger.warn('a product file has a doubtful text', { doubt: warning });
   const models = await readProductFiles(sources, warn, undefined, process.env);

@@ -1,5 +1,5 @@
-import type { DeviceProtocol } from '../api/device.js';
-import type { ResourceSource } from '../../../state/resources/api.js';
+import type { DeviceProtocol } from '../api/device.ts';
+import type { ResourceSource } from '../../../state/resources/api.ts';
 
 /** The name of an included protocol, the path of a profile, the text of a profile, or a protocol in code. */
 export type ProtocolSource = string | ResourceSource | DeviceProtocol;
@@ -20,5 +20,5 @@ export async function loadDeviceProtocol(
     warn,
   }: { readonly clock?: { wallMs(): number }; readonly warn?: ((warning: string) => void) | undefined } = {},
 ): Promise<DeviceProtocol> {
-  return (await import('./open-protocols.js')).openProtocols([sources].flat(), clock, warn);
+  return (await import('./open-protocols.ts')).openProtocols([sources].flat(), clock, warn);
 }

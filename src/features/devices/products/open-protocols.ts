@@ -3,22 +3,22 @@
  * protocol, a name with a setting (`zigbee2mqtt:attic`), a profile, or a protocol object. A profile is a protocol that
  * is written in YAML. Several sources are combined, and tried in order.
  */
-import { readField } from '../../../base/errors.js';
-import { optionError } from '../../../base/option-checks.js';
-import { JsonProtocol } from '../gateway/json-protocol.js';
-import { ProfileProtocol } from '../profiles/profile-protocol.js';
-import { readProfile } from '../profiles/read-profile.js';
-import { profilesWithSetting, builtInProfiles } from '../profiles/built-in-profiles.js';
-import { CombinedProtocol } from '../protocols/combined-protocol.js';
-import { HomeAssistantProtocol } from '../protocols/home-assistant/home-assistant-protocol.js';
-import { JetLinksProtocol } from '../protocols/jetlinks-protocol.js';
-import { SparkplugProtocol } from '../protocols/sparkplug/sparkplug-protocol.js';
-import { ThingsBoardProtocol } from '../protocols/thingsboard/thingsboard-protocol.js';
-import type { DeviceProtocol } from '../api/device.js';
-import type { ResourceDocument } from '../../../host/resource-kind.js';
-import type { ResourceSource } from '../../../state/resources/api.js';
-import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
-import { readDocuments, readLocated, type Warn } from './yaml-documents.js';
+import { readField } from '../../../base/errors.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { JsonProtocol } from '../gateway/json-protocol.ts';
+import { ProfileProtocol } from '../profiles/profile-protocol.ts';
+import { readProfile } from '../profiles/read-profile.ts';
+import { profilesWithSetting, builtInProfiles } from '../profiles/built-in-profiles.ts';
+import { CombinedProtocol } from '../protocols/combined-protocol.ts';
+import { HomeAssistantProtocol } from '../protocols/home-assistant/home-assistant-protocol.ts';
+import { JetLinksProtocol } from '../protocols/jetlinks-protocol.ts';
+import { SparkplugProtocol } from '../protocols/sparkplug/sparkplug-protocol.ts';
+import { ThingsBoardProtocol } from '../protocols/thingsboard/thingsboard-protocol.ts';
+import type { DeviceProtocol } from '../api/device.ts';
+import type { ResourceDocument } from '../../../host/resource-kind.ts';
+import type { ResourceSource } from '../../../state/resources/api.ts';
+import { readResourceFiles } from '../../../state/resources/api/resource-files.ts';
+import { readDocuments, readLocated, type Warn } from './yaml-documents.ts';
 
 type Source = string | ResourceSource | DeviceProtocol;
 type WallClock = { wallMs(): number };

@@ -2,7 +2,7 @@
  * The schema of a product document. A product is a kind of device, such as `boiler`: its properties, events, commands
  * and settings, and the policies for its devices.
  */
-import type { Field } from '../../../config/field.js';
+import type { Field } from '../../../config/field.ts';
 import {
   boolean,
   choice,
@@ -18,9 +18,9 @@ import {
   map,
   number,
   text,
-} from '../../../config/kinds.js';
-import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
-import { provisioningFields } from '../provisioning/provisioning-fields.js';
+} from '../../../config/kinds.ts';
+import { zoneToOffsets } from '../../../base/time/zone-offsets.ts';
+import { provisioningFields } from '../provisioning/provisioning-fields.ts';
 
 /** The types of values. */
 export const valueTypes = ['number', 'integer', 'boolean', 'text', 'time', 'object', 'list', 'any'] as const;

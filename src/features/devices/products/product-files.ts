@@ -1,20 +1,20 @@
 import { basename } from 'node:path';
-import type { Variables } from '../../../config/field.js';
-import { findYamlLimits } from '../../../config/yaml-limits.js';
-import { withYaml } from '../../../config/yaml.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { finishWithPauses, type Sliced } from '../../../base/time/slices.js';
-import { createYield } from '../../../base/time/turns.js';
-import { CheckedProduct } from '../models/checked-product.js';
-import { readProductInSlices } from '../models/read-product.js';
-import type { ProductModel } from '../api/product.js';
-import type { ResourceSource } from '../../../state/resources/api.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
-import { productsOf } from '../api/node-products.js';
-import { readDocumentsInSlices, type Warn } from './yaml-documents.js';
+import type { Variables } from '../../../config/field.ts';
+import { findYamlLimits } from '../../../config/yaml-limits.ts';
+import { withYaml } from '../../../config/yaml.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { finishWithPauses, type Sliced } from '../../../base/time/slices.ts';
+import { createYield } from '../../../base/time/turns.ts';
+import { CheckedProduct } from '../models/checked-product.ts';
+import { readProductInSlices } from '../models/read-product.ts';
+import type { ProductModel } from '../api/product.ts';
+import type { ResourceSource } from '../../../state/resources/api.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { readResourceFiles } from '../../../state/resources/api/resource-files.ts';
+import { productsOf } from '../api/node-products.ts';
+import { readDocumentsInSlices, type Warn } from './yaml-documents.ts';
 
 /**
  * Reads products, the descriptions of kinds of devices, from files. A product without a name is named after its file,

@@ -1,11 +1,11 @@
-import { findYamlWarnings } from '../../../config/yaml-warnings.js';
-import { findCommonYamlMistake } from '../../../config/yaml-text.js';
-import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
-import { finishNow, type Sliced } from '../../../base/time/slices.js';
-import type { ResourceFault, ResourceSource } from '../../../state/resources/api.js';
-import { contentOf } from '../../../state/resources/api/open-document.js';
-import { findOwn } from '../models/document-field.js';
+import { findYamlWarnings } from '../../../config/yaml-warnings.ts';
+import { findCommonYamlMistake } from '../../../config/yaml-text.ts';
+import { parseYaml, type YamlDocument } from '../../../config/yaml.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
+import { finishNow, type Sliced } from '../../../base/time/slices.ts';
+import type { ResourceFault, ResourceSource } from '../../../state/resources/api.ts';
+import { contentOf } from '../../../state/resources/api/open-document.ts';
+import { findOwn } from '../models/document-field.ts';
 
 /** Receives one warning for each suspicious string in a file. */
 export type Warn = (warning: string) => void;

@@ -6,7 +6,7 @@
  * The first matching entry wins, and an entry with only a topic skips its messages. `reply: next` treats the next
  * matching message as the reply to a command, for devices that send no ids. `profile-fields.ts` documents all fields.
  */
-import { chirpStack } from './chirpstack-profile.js';
+import { chirpStack } from './chirpstack-profile.ts';
 
 /**
  * Returns the Tasmota profile. `fullTopic` is Tasmota's FullTopic setting, such as `%prefix%/%topic%/`. `condition` is

@@ -1,11 +1,11 @@
 import { type Environment, Optional } from '@marcbachmann/cel-js';
-import { isRecord } from '../../../config/field-errors.js';
-import { isBytes, isDate, isPlainObject } from '../../../base/data.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { firstLine } from '../../../expression/environment.js';
-import { explainMistake, repairSpaces } from '../../../expression/expression-mistakes.js';
-import type { DocumentField } from '../models/document-field.js';
-import { parseExpression } from '../../../expression/parse-expression.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import { isBytes, isDate, isPlainObject } from '../../../base/data.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { firstLine } from '../../../expression/environment.ts';
+import { explainMistake, repairSpaces } from '../../../expression/expression-mistakes.ts';
+import type { DocumentField } from '../models/document-field.ts';
+import { parseExpression } from '../../../expression/parse-expression.ts';
 
 /** The variables that an expression can use. */
 export type Scope = Record<string, unknown>;

@@ -2,7 +2,7 @@
  * The schema of a profile: a device protocol that is written in YAML, and maps MQTT topics and payloads to reports,
  * events, replies and commands. Expressions are in CEL.
  */
-import { choice, count, data, duration, fields, list, text } from '../../../config/kinds.js';
+import { choice, count, data, duration, fields, list, text } from '../../../config/kinds.ts';
 
 const expression = data({ expected: 'an expression' });
 

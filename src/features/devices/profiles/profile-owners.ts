@@ -1,7 +1,7 @@
-import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
-import type { Profile, TopicEntry } from './read-profile.js';
-import type { TopicTemplate } from './topic-template.js';
+import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
+import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.ts';
+import type { Profile, TopicEntry } from './read-profile.ts';
+import type { TopicTemplate } from './topic-template.ts';
 
 /**
  * Derives the topic permissions of devices from a profile, a device protocol written in YAML. A profile has entries for

@@ -7,14 +7,14 @@
  * A child is a device behind a parent (`via`), such as a lamp behind a Zigbee bridge. A parent may publish a retained
  * list of its children, which brings them online.
  */
-import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../config/field-errors.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError, withoutCode } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import { toJson } from '../../../base/plain-json.js';
-import { bytesToText } from '../../../base/text.js';
-import { filtersOverlap, widestFilters } from '../../../io/mqtt/machine/topic-filter.js';
+import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
+import { isRecord } from '../../../config/field-errors.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError, withoutCode } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { bytesToText } from '../../../base/text.ts';
+import { filtersOverlap, widestFilters } from '../../../io/mqtt/machine/topic-filter.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -27,15 +27,15 @@ import type {
   EncodedCommand,
   RetainedWish,
   TransportMessage,
-} from '../api/device.js';
-import { findUserDevice } from '../gateway/client-permissions.js';
-import { findTime } from '../models/device-time.js';
-import { ClientMemory } from '../protocols/client-memory.js';
-import { findJson, isName, nameLengthMax, payloadError, valueToPayload, withErrors } from '../protocols/payloads.js';
-import { type Expression, isMissingKey, type Scope } from './profile-expressions.js';
-import { profileToOwners } from './profile-owners.js';
-import type { Profile, TopicEntry } from './read-profile.js';
-import { toClusterName } from '../../../base/tenant-names.js';
+} from '../api/device.ts';
+import { findUserDevice } from '../gateway/client-permissions.ts';
+import { findTime } from '../models/device-time.ts';
+import { ClientMemory } from '../protocols/client-memory.ts';
+import { findJson, isName, nameLengthMax, payloadError, valueToPayload, withErrors } from '../protocols/payloads.ts';
+import { type Expression, isMissingKey, type Scope } from './profile-expressions.ts';
+import { profileToOwners } from './profile-owners.ts';
+import type { Profile, TopicEntry } from './read-profile.ts';
+import { toClusterName } from '../../../base/tenant-names.ts';
 
 /**
  * Implements `DeviceProtocol` by interpreting a compiled profile. The first entry whose topic and condition match

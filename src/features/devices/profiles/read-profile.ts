@@ -3,12 +3,12 @@
  * events, replies and commands with CEL expressions. `ProfileProtocol` runs the result. Topic variables are the names
  * in braces, as in `tele/{device}/STATE`, and `via` names the parent that carries a device's messages.
  */
-import { isRecord } from '../../../config/field-errors.js';
-import { DocumentField } from '../models/document-field.js';
-import { type Expression, ProfileExpressions, type ProfileLanguage } from './profile-expressions.js';
-import { createEnvironment } from '../../../expression/environment.js';
-import { profileCommandFields, profileFields, topicFields } from './profile-fields.js';
-import { TopicTemplate } from './topic-template.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import { DocumentField } from '../models/document-field.ts';
+import { type Expression, ProfileExpressions, type ProfileLanguage } from './profile-expressions.ts';
+import { createEnvironment } from '../../../expression/environment.ts';
+import { profileCommandFields, profileFields, topicFields } from './profile-fields.ts';
+import { TopicTemplate } from './topic-template.ts';
 
 type ExpressionName = Exclude<keyof typeof topicFields.shape, 'topic'>;
 

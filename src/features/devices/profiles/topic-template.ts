@@ -1,7 +1,7 @@
-import { isMultiLevel, templateToFilter, templateToPattern } from '../../../cluster/access/topic-owners.js';
-import { ClusterError } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import type { DocumentField } from '../models/document-field.js';
+import { isMultiLevel, templateToFilter, templateToPattern } from '../../../cluster/access/topic-owners.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import type { DocumentField } from '../models/document-field.ts';
 
 /** An MQTT topic with variables: `{device}` stands for one level, `{device...}` for one or more. */
 export class TopicTemplate {

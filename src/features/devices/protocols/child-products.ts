@@ -1,5 +1,5 @@
-import type { Decoded, DeviceClient, DeviceRef } from '../api/device.js';
-import { ClientMemory } from './client-memory.js';
+import type { Decoded, DeviceClient, DeviceRef } from '../api/device.ts';
+import { ClientMemory } from './client-memory.ts';
 
 /**
  * Resolves the products of child devices, for protocols such as ThingsBoard and JetLinks. A child's messages are

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { DeviceClient } from '../api/device.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { DeviceClient } from '../api/device.ts';
 
 const entriesMax = 200_000;
 

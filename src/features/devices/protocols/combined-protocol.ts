@@ -1,5 +1,5 @@
-import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { matchesFilter, widestFilters } from '../../../io/mqtt/machine/topic-filter.js';
+import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
+import { matchesFilter, widestFilters } from '../../../io/mqtt/machine/topic-filter.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -13,8 +13,8 @@ import type {
   HostState,
   RequestRoute,
   TransportMessage,
-} from '../api/device.js';
-import { ClientMemory } from './client-memory.js';
+} from '../api/device.ts';
+import { ClientMemory } from './client-memory.ts';
 
 /**
  * Combines several device protocols on one listener, such as Tasmota and Zigbee2MQTT on the same broker. The first one

@@ -1,7 +1,7 @@
-import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../config/field-errors.js';
-import { findNumber } from '../../../config/read-leaf.js';
-import { textToBytes } from '../../../base/text.js';
+import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
+import { isRecord } from '../../../config/field-errors.ts';
+import { findNumber } from '../../../config/read-leaf.ts';
+import { textToBytes } from '../../../base/text.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -15,11 +15,11 @@ import type {
   EncodedCommand,
   RequestRoute,
   TransportMessage,
-} from '../api/device.js';
-import { orderKeyOf } from '../gateway/online-devices.js';
-import { ChildProducts } from './child-products.js';
-import { ClientMemory } from './client-memory.js';
-import { findJsonBody, isName, payloadError, valueToPayload } from './payloads.js';
+} from '../api/device.ts';
+import { orderKeyOf } from '../gateway/online-devices.ts';
+import { ChildProducts } from './child-products.ts';
+import { ClientMemory } from './client-memory.ts';
+import { findJsonBody, isName, payloadError, valueToPayload } from './payloads.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 

@@ -1,9 +1,9 @@
-import { isBytes, isDate } from '../../../base/data.js';
-import { findJsonError } from '../../../base/json-data.js';
-import { parseJson } from '../../../base/parse-json.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { Decoded, DecodedItem, DeviceFault } from '../api/device.js';
-import { isJsonTooDense } from '../../../base/json-size.js';
+import { isBytes, isDate } from '../../../base/data.ts';
+import { findJsonError } from '../../../base/json-data.ts';
+import { parseJson } from '../../../base/parse-json.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { Decoded, DecodedItem, DeviceFault } from '../api/device.ts';
+import { isJsonTooDense } from '../../../base/json-size.ts';
 
 /** Max length of a product, device or event name. Bus topics are limited in length. */
 export const nameLengthMax = 128;

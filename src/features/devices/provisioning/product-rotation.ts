@@ -1,13 +1,13 @@
-import { ClusterError } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { timeToText } from '../../../base/date-text.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import type { ResourceInfo } from '../../../state/resources/api.js';
-import { replaceSecrets } from '../../../state/resources/api/replace-secrets.js';
-import { resources } from '../../../state/resources/feature.js';
-import { productsOf } from '../api/node-products.js';
-import type { RotatedSecret } from '../api/rotations.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import type { ResourceInfo } from '../../../state/resources/api.ts';
+import { replaceSecrets } from '../../../state/resources/api/replace-secrets.ts';
+import { resources } from '../../../state/resources/feature.ts';
+import { productsOf } from '../api/node-products.ts';
+import type { RotatedSecret } from '../api/rotations.ts';
 
 const manualAdvice = 'change secret, oldSecret and oldSecretUntil in its file, and apply that';
 

@@ -1,23 +1,23 @@
-import type { LoginAttempt } from '../../../cluster/access/guess-limit.js';
-import { heapCosts } from '../../../cluster/access/machine/quotas.js';
-import { throwRefusal } from '../../../cluster/access/usage.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { remoteToHost } from '../../../base/ip-range.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { textToBytes } from '../../../base/text.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { auditOf } from '../../../host/node-audit.js';
-import { guessesOf } from '../../../host/node-guesses.js';
-import { usageOf } from '../../../host/node-usage.js';
-import type { Admission, Authenticate, ConnectAttempt, DeviceRef } from '../api/device.js';
-import { enrolMs } from '../api/login-pass.js';
-import { productsOf } from '../api/node-products.js';
-import { nameToRef, toName } from '../directory/device-name.js';
-import type { NodeDevices } from '../directory/node-devices.js';
-import { tokenSecret } from '../directory/record-index.js';
+import type { LoginAttempt } from '../../../cluster/access/guess-limit.ts';
+import { heapCosts } from '../../../cluster/access/machine/quotas.ts';
+import { throwRefusal } from '../../../cluster/access/usage.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { remoteToHost } from '../../../base/ip-range.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { auditOf } from '../../../host/node-audit.ts';
+import { guessesOf } from '../../../host/node-guesses.ts';
+import { usageOf } from '../../../host/node-usage.ts';
+import type { Admission, Authenticate, ConnectAttempt, DeviceRef } from '../api/device.ts';
+import { enrolMs } from '../api/login-pass.ts';
+import { productsOf } from '../api/node-products.ts';
+import { nameToRef, toName } from '../directory/device-name.ts';
+import type { NodeDevices } from '../directory/node-devices.ts';
+import { tokenSecret } from '../directory/record-index.ts';
 
 /** A client that presents the secret of a product, in order to get a secret for the device `name` (`product/id`). */
 interface ProvisioningAttempt {

@@ -1,4 +1,4 @@
-import { choice, fields, secret, text } from '../../../config/kinds.js';
+import { choice, fields, secret, text } from '../../../config/kinds.ts';
 
 /** Minimum length of a product secret, which a whole fleet shares. */
 export const productSecretLengthMin = 16;

@@ -1,9 +1,9 @@
-import type { Variables } from '../../../config/field.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { findIsoTimeMs } from '../../../base/time/epoch.js';
-import type { ProductModel, Provisioning } from '../api/product.js';
-import type { DocumentField } from '../models/document-field.js';
-import { provisioningFields } from './provisioning-fields.js';
+import type { Variables } from '../../../config/field.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { findIsoTimeMs } from '../../../base/time/epoch.ts';
+import type { ProductModel, Provisioning } from '../api/product.ts';
+import type { DocumentField } from '../models/document-field.ts';
+import { provisioningFields } from './provisioning-fields.ts';
 
 /**
  * Provisioning settings of each model. They are stored outside the model, because models are listed and printed, and

@@ -1,5 +1,5 @@
-import { duration, secret } from '../../../config/kinds.js';
-import { flag } from '../../../host/operations/inputs.js';
+import { duration, secret } from '../../../config/kinds.ts';
+import { flag } from '../../../host/operations/inputs.ts';
 
 /** Inputs shared by the rotation of a device secret and of a product secret. */
 export const rotationInputs = {

@@ -2,17 +2,17 @@
  * Rotation replaces a secret with a new one. The old secret stays valid for an overlap, one day by default, so that
  * devices have time to switch.
  */
-import { fields } from '../../../config/kinds.js';
-import { read } from '../../../config/read.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findMissingCapability } from '../../../host/capabilities.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
-import { toName } from '../directory/device-name.js';
-import { holderContract } from '../directory/holders.js';
-import type { SecretChanges } from '../directory/secrets/secret-changes.js';
-import { secretsContract } from './secret-operations.js';
-import { rotationInputs, secretName } from './rotation-fields.js';
+import { fields } from '../../../config/kinds.ts';
+import { read } from '../../../config/read.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findMissingCapability } from '../../../host/capabilities.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.ts';
+import { toName } from '../directory/device-name.ts';
+import { holderContract } from '../directory/holders.ts';
+import type { SecretChanges } from '../directory/secrets/secret-changes.ts';
+import { secretsContract } from './secret-operations.ts';
+import { rotationInputs, secretName } from './rotation-fields.ts';
 
 const defaultOverlapMs = 86_400_000;
 /** Maximum length of a secret. A directory entry must hold several old secrets within 16 KiB. */
@@ -48,7 +48,7 @@ export async function rotateProduct(
   const { secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
   checkRotation(node, secret);
   const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;
-  await (await import('./product-rotation.js')).writeProductSecret(node, product, { secret, oldUntilMs });
+  await (await import('./product-rotation.ts')).writeProductSecret(node, product, { secret, oldUntilMs });
   return { secret, oldUntilMs };
 }
 

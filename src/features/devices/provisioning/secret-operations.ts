@@ -1,14 +1,14 @@
-import { call } from '../../../cluster/rpc/contract.js';
-import { fields } from '../../../config/kinds.js';
-import { timeToText } from '../../../base/date-text.js';
-import { required } from '../../../host/operations/inputs.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import { readName, unchanged } from '../../../host/operations/tenant-call.js';
-import { contractOf, defineWire } from '../../../host/operations/wire.js';
-import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
-import { callInScope, withCallerScope, type Scoped } from '../caller-scope.js';
-import { deviceOfTenant } from '../tenant-calls.js';
-import { rotationInputs, secretName } from './rotation-fields.js';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { fields } from '../../../config/kinds.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { required } from '../../../host/operations/inputs.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import { readName, unchanged } from '../../../host/operations/tenant-call.ts';
+import { contractOf, defineWire } from '../../../host/operations/wire.ts';
+import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.ts';
+import { callInScope, withCallerScope, type Scoped } from '../caller-scope.ts';
+import { deviceOfTenant } from '../tenant-calls.ts';
+import { rotationInputs, secretName } from './rotation-fields.ts';
 
 const service = {
   name: 'scalebus.device-secrets',

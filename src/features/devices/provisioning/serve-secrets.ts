@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { deviceRevocationsOf } from '../api/directory.js';
-import { matches } from '../directory/device-info.js';
-import { checkFilter } from '../directory/device-lists.js';
-import type { NodeDevices } from '../directory/node-devices.js';
-import { secretsContract } from './secret-operations.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { deviceRevocationsOf } from '../api/directory.ts';
+import { matches } from '../directory/device-info.ts';
+import { checkFilter } from '../directory/device-lists.ts';
+import type { NodeDevices } from '../directory/node-devices.ts';
+import { secretsContract } from './secret-operations.ts';
 
 /**
  * Registers the RPC service that rotates the secrets of devices and products. After a rotation, the old secret stays

@@ -1,8 +1,8 @@
-import { hashText } from '../../../base/hash.js';
-import { SmallMap } from '../../../base/collections/small-map.js';
-import { SplitMap } from '../../../base/collections/split-map.js';
-import { Listeners, type Unlisten } from '../../../base/listeners.js';
-import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.js';
+import { hashText } from '../../../base/hash.ts';
+import { SmallMap } from '../../../base/collections/small-map.ts';
+import { SplitMap } from '../../../base/collections/split-map.ts';
+import { Listeners, type Unlisten } from '../../../base/listeners.ts';
+import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.ts';
 
 export interface SessionTableOptions {
   /**

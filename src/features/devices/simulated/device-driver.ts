@@ -1,13 +1,13 @@
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { errorText, withoutCode } from '../../../base/errors.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import type { Connection } from '../../../io/transport/connections.js';
-import { DeviceLink, type LinkLogin, type LinkOwner } from './device-link.js';
-import type { Dialer, DialQueue } from './dial-queue.js';
-import type { Download, HttpDownloads } from './http-downloads.js';
-import { type DeviceEffects, DeviceMachine, type DeviceTraits } from './machine/device-machine.js';
-import type { DevicePlan, Moment, SimulatedEvent } from './machine/device-plan.js';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { errorText, withoutCode } from '../../../base/errors.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import type { Connection } from '../../../io/transport/connections.ts';
+import { DeviceLink, type LinkLogin, type LinkOwner } from './device-link.ts';
+import type { Dialer, DialQueue } from './dial-queue.ts';
+import type { Download, HttpDownloads } from './http-downloads.ts';
+import { type DeviceEffects, DeviceMachine, type DeviceTraits } from './machine/device-machine.ts';
+import type { DevicePlan, Moment, SimulatedEvent } from './machine/device-plan.ts';
 
 export interface SimulationDeps {
   readonly clock: Clock;

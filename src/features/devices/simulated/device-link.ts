@@ -1,9 +1,9 @@
-import type { Clock } from '../../../base/clock.js';
-import { textToBytes } from '../../../base/text.js';
-import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
-import { type ClientMessage, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.js';
-import { noProperties, type PublishPacket } from '../../../io/mqtt/machine/packets.js';
-import type { Connection } from '../../../io/transport/connections.js';
+import type { Clock } from '../../../base/clock.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.ts';
+import { type ClientMessage, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.ts';
+import { noProperties, type PublishPacket } from '../../../io/mqtt/machine/packets.ts';
+import type { Connection } from '../../../io/transport/connections.ts';
 
 /** Credentials of a device, and the filters to which it subscribes first. */
 export interface LinkLogin {

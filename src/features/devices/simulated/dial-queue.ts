@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import { RateLimit } from '../../../base/time/rate-limit.js';
+import type { Clock } from '../../../base/clock.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import { RateLimit } from '../../../base/time/rate-limit.ts';
 
 /** A device that waits in the queue to connect. */
 export interface Dialer {

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { every } from '../../../base/time/every.js';
-import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
-import type { ConnectTls } from '../../../io/tls/tls-options.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { every } from '../../../base/time/every.ts';
+import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.ts';
+import type { ConnectTls } from '../../../io/tls/tls-options.ts';
 
 /** One request for a file, from `offset` to its end. */
 export interface Download {

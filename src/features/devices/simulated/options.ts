@@ -1,4 +1,4 @@
-import type { Given, Resolved } from '../../../config/field.js';
+import type { Given, Resolved } from '../../../config/field.ts';
 import {
   callback,
   choice,
@@ -12,12 +12,12 @@ import {
   secret,
   size,
   text,
-} from '../../../config/kinds.js';
-import { readField } from '../../../base/errors.js';
-import { flag } from '../../../host/operations/inputs.js';
-import { clientTls } from '../../../io/tls/tls-fields.js';
-import type { ProductModel } from '../api/product.js';
-import type { DeviceBehavior, SimulatedEvent } from './machine/device-plan.js';
+} from '../../../config/kinds.ts';
+import { readField } from '../../../base/errors.ts';
+import { flag } from '../../../host/operations/inputs.ts';
+import { clientTls } from '../../../io/tls/tls-fields.ts';
+import type { ProductModel } from '../api/product.ts';
+import type { DeviceBehavior, SimulatedEvent } from './machine/device-plan.ts';
 
 const devicesMax = 1_000_000;
 

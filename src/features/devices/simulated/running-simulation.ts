@@ -1,14 +1,14 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
-import { Pending } from '../../../base/pending.js';
-import { SeededRandom, shuffle } from '../../../base/random.js';
-import { type Listen, waitUntil } from '../../../base/time/waiting.js';
-import { findSystemCode } from '../../../io/transport/transport-errors.js';
-import { DeviceDriver, type DriverContext, type SimulationDeps } from './device-driver.js';
-import type { DeviceSimulation, SimulatedDevice, SimulationStats } from './device-simulation.js';
-import { DialQueue } from './dial-queue.js';
-import type { SimulatedEvent } from './machine/device-plan.js';
-import type { SimulationSettings } from './options.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import { Pending } from '../../../base/pending.ts';
+import { SeededRandom, shuffle } from '../../../base/random.ts';
+import { type Listen, waitUntil } from '../../../base/time/waiting.ts';
+import { findSystemCode } from '../../../io/transport/transport-errors.ts';
+import { DeviceDriver, type DriverContext, type SimulationDeps } from './device-driver.ts';
+import type { DeviceSimulation, SimulatedDevice, SimulationStats } from './device-simulation.ts';
+import { DialQueue } from './dial-queue.ts';
+import type { SimulatedEvent } from './machine/device-plan.ts';
+import type { SimulationSettings } from './options.ts';
 
 /** Advice in the errors about the limit of open files. */
 export const filesAdvice = 'raise the limit with ulimit -n, or divide the devices among several processes';

@@ -1,5 +1,5 @@
-import type { DeviceSimulation } from './device-simulation.js';
-import type { SimulationOptions } from './options.js';
+import type { DeviceSimulation } from './device-simulation.ts';
+import type { SimulationOptions } from './options.ts';
 
 /**
  * Starts devices that behave as the model of a product says, each with its own MQTT connection. It needs no node, and
@@ -11,5 +11,5 @@ import type { SimulationOptions } from './options.js';
  * await simulation.online();
  */
 export async function simulateDevices(options: SimulationOptions): Promise<DeviceSimulation> {
-  return (await import('./start-simulation.js')).startSimulation(options);
+  return (await import('./start-simulation.ts')).startSimulation(options);
 }

@@ -1,22 +1,22 @@
 import { createHash } from 'node:crypto';
-import { read } from '../../../config/read.js';
-import { findAddress } from '../../../base/address.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { optionError } from '../../../base/option-checks.js';
-import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
-import { readCertificates } from '../../../io/tls/certificates.js';
-import { type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.js';
-import type { Connection, Connections } from '../../../io/transport/connections.js';
-import { readFilesMax } from '../../../io/transport/file-reserve.js';
-import { TcpConnections } from '../../../io/transport/tcp-connections.js';
-import { createTlsDialer } from '../../../io/transport/tls-connections.js';
-import type { ProductModel } from '../api/product.js';
-import type { DeviceSimulation } from './device-simulation.js';
-import { HttpDownloads } from './http-downloads.js';
-import { isTopicLevel } from './machine/device-plan.js';
-import { simulationFields, type SimulationOptions, type SimulationSettings } from './options.js';
-import { filesAdvice, RunningSimulation } from './running-simulation.js';
+import { read } from '../../../config/read.ts';
+import { findAddress } from '../../../base/address.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.ts';
+import { readCertificates } from '../../../io/tls/certificates.ts';
+import { type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.ts';
+import type { Connection, Connections } from '../../../io/transport/connections.ts';
+import { readFilesMax } from '../../../io/transport/file-reserve.ts';
+import { TcpConnections } from '../../../io/transport/tcp-connections.ts';
+import { createTlsDialer } from '../../../io/transport/tls-connections.ts';
+import type { ProductModel } from '../api/product.ts';
+import type { DeviceSimulation } from './device-simulation.ts';
+import { HttpDownloads } from './http-downloads.ts';
+import { isTopicLevel } from './machine/device-plan.ts';
+import { simulationFields, type SimulationOptions, type SimulationSettings } from './options.ts';
+import { filesAdvice, RunningSimulation } from './running-simulation.ts';
 
 /** File descriptors reserved for Node.js itself and a few downloads. */
 const filesReserve = 64;
@@ -51,7 +51,7 @@ export async function startSimulation(options: SimulationOptions): Promise<Devic
 
 /** Reads the product from a file. Rejects with `invalid-options` unless the file has exactly one. */
 export async function readOneProduct(file: string): Promise<ProductModel> {
-  const models = await (await import('../products/product-files.js')).readProductFiles([file]);
+  const models = await (await import('../products/product-files.ts')).readProductFiles([file]);
   const [model, other] = models;
   if (model !== undefined && other === undefined) return model;
   throw new ClusterError('invalid-options', `${file} has ${models.length} products: give a file with one`);

@@ -1,5 +1,5 @@
-import type { Principal } from '../../../cluster/access/principal.js';
-import type { ExtensionPoint } from '../../../host/feature.js';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import type { ExtensionPoint } from '../../../host/feature.ts';
 
 /** Names a change of the hub's alarm, and either the receiver or the `notify` step that is about to announce it. */
 export interface AnnouncementQuery {

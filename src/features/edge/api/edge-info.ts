@@ -1,7 +1,7 @@
 /** What a hub knows about its edges, for its operations and for the features that follow their states. */
-import { topicSegment } from '../../../base/topic.js';
-import { call } from '../../../cluster/rpc/contract.js';
-import { defineWire, idempotent } from '../../../host/operations/wire.js';
+import { topicSegment } from '../../../base/topic.ts';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { defineWire, idempotent } from '../../../host/operations/wire.ts';
 
 /** An edge that has connected to this hub at least once. */
 export interface EdgeInfo {

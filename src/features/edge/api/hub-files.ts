@@ -3,8 +3,8 @@
  * such as firmware, from the edge. The hub serves the file in parts of a fixed size to an edge that has a signed URL
  * for it. The edge caches the file, and rewrites the URL in the hub's command to one of its own.
  */
-import type { ExtensionPoint } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
+import type { ExtensionPoint } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
 
 /** Metadata of a file's content. */
 export interface HubFile {

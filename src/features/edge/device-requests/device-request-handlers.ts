@@ -1,12 +1,12 @@
-import type { Principal } from '../../../cluster/access/principal.js';
-import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { loadOnce } from '../../../base/load-once.js';
-import { type DeviceServices, deviceServices } from '../../devices/api/device-services.js';
-import type { DeviceRef } from '../../devices/api/device.js';
-import { findCommandedDevice } from '../../devices/api/edge-states.js';
-import type { EdgeMethods } from '../edge-contract.js';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { loadOnce } from '../../../base/load-once.ts';
+import { type DeviceServices, deviceServices } from '../../devices/api/device-services.ts';
+import type { DeviceRef } from '../../devices/api/device.ts';
+import { findCommandedDevice } from '../../devices/api/edge-states.ts';
+import type { EdgeMethods } from '../edge-contract.ts';
 
 /** Maximum number of concurrent device requests of one edge on one node. */
 const openMax = 512;

@@ -1,9 +1,9 @@
-import { findTenant } from '../../../base/tenant-names.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { refToName } from '../../devices/api/device-names.js';
-import type { OverrideServices } from '../../devices/api/device-services.js';
-import type { DeviceRef } from '../../devices/api/device.js';
-import { hubRequestsContract } from '../edge-contract.js';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { refToName } from '../../devices/api/device-names.ts';
+import type { OverrideServices } from '../../devices/api/device-services.ts';
+import type { DeviceRef } from '../../devices/api/device.ts';
+import { hubRequestsContract } from '../edge-contract.ts';
 
 /**
  * A device can request its desired values (the method `wanted`) and its pending firmware update. If the device is

@@ -1,12 +1,12 @@
-import type { ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import type { FirmwareOrder } from '../../devices/api/device-services.js';
-import { commandTopic } from '../../devices/api/device-topic.js';
-import { hubAccessOf } from '../api/hub-files.js';
-import type { hubRequestsContract } from '../edge-contract.js';
-import type { HubPort } from '../hub-port.js';
+import type { ServiceHandlers } from '../../../cluster/rpc/service-types.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import type { FirmwareOrder } from '../../devices/api/device-services.ts';
+import { commandTopic } from '../../devices/api/device-topic.ts';
+import { hubAccessOf } from '../api/hub-files.ts';
+import type { hubRequestsContract } from '../edge-contract.ts';
+import type { HubPort } from '../hub-port.ts';
 
 /** Timeout of a request to the hub. It is shorter than the gateway's timeout for a device request. */
 const timeoutMs = 5000;

@@ -1,15 +1,15 @@
-import { timeToText } from '../../../base/date-text.js';
-import { hashText } from '../../../base/hash.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Access } from '../../../cluster/access/api.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { GossipedMap } from '../../../host/gossiped-map.js';
-import { type Concern, healthOf } from '../../../host/node-health.js';
-import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import { countEdgeDevices } from '../../devices/api/edge-states.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Access } from '../../../cluster/access/api.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { GossipedMap } from '../../../host/gossiped-map.ts';
+import { type Concern, healthOf } from '../../../host/node-health.ts';
+import { CounterMetrics } from '../../../io/metrics/counter-metrics.ts';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { countEdgeDevices } from '../../devices/api/edge-states.ts';
 import {
   catchingUpWire,
   type EdgeInfo,
@@ -18,10 +18,10 @@ import {
   edgeStateTopic,
   listEdgesWire,
   toStateEvent,
-} from '../api/edge-info.js';
-import { edgeMetrics } from '../edge-metrics.js';
-import { defaultAwayMaxMs } from '../options.js';
-import type { EdgeStatus } from './edge-status.js';
+} from '../api/edge-info.ts';
+import { edgeMetrics } from '../edge-metrics.ts';
+import { defaultAwayMaxMs } from '../options.ts';
+import type { EdgeStatus } from './edge-status.ts';
 
 /** The stored state of an edge. Of two records, the one with the higher `version` wins. */
 type EdgeRecord = Omit<EdgeInfo, 'state'> & Pick<EdgeStateEvent, 'state'> & StoredStatus & { readonly version: number };

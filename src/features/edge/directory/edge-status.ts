@@ -1,14 +1,14 @@
 /** The status that an edge sends to its hub on the live link, for the hub's list of edges. */
-import type { CancelTimer, Clock } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { every } from '../../../base/time/every.js';
-import { packageVersion } from '../../../base/version.js';
-import { outboxStream } from '../../../cluster/access/system-names.js';
-import type { StreamInfo, Streams } from '../../../state/streams/api.js';
-import type { EdgeInfo } from '../api/edge-info.js';
-import { defaultAwayMaxMs } from '../options.js';
+import type { CancelTimer, Clock } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { every } from '../../../base/time/every.ts';
+import { packageVersion } from '../../../base/version.ts';
+import { outboxStream } from '../../../cluster/access/system-names.ts';
+import type { StreamInfo, Streams } from '../../../state/streams/api.ts';
+import type { EdgeInfo } from '../api/edge-info.ts';
+import { defaultAwayMaxMs } from '../options.ts';
 
 /** What only the edge knows about itself. */
 export interface EdgeStatus extends Pick<EdgeInfo, 'release' | 'awayMaxMs' | 'backlog'> {

@@ -1,10 +1,10 @@
-import type { Principal } from '../../../cluster/access/principal.js';
-import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { must } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { type FilesForEdges, filesForEdges } from '../api/hub-files.js';
-import type { EdgeMethods } from '../edge-contract.js';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.ts';
+import { must } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { type FilesForEdges, filesForEdges } from '../api/hub-files.ts';
+import type { EdgeMethods } from '../edge-contract.ts';
 
 /**
  * Maximum number of files that one edge may fetch from one node concurrently. Each holds up to 1 MiB here while the

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { HubAccess } from '../api/hub-files.js';
-import type { HubPort } from '../hub-port.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { HubAccess } from '../api/hub-files.ts';
+import type { HubPort } from '../hub-port.ts';
 
 /** Maximum number of file chunks in flight. More would delay commands on a slow link. */
 const partsAhead = 2;

@@ -1,4 +1,4 @@
-import { createSerializer } from '../../../base/time/serializer.js';
+import { createSerializer } from '../../../base/time/serializer.ts';
 
 /** Maximum estimated memory of the parts of one edge that wait to be stored, over all its channels. */
 const bufferedBytesMax = 32 * 1024 * 1024;

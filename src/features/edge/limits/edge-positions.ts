@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../base/errors.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import type { StoppageParts } from '../stoppage.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import type { StoppageParts } from '../stoppage.ts';
 
 /**
  * Estimated heap size of each kind of position, without its name. A follower is larger, because it is a stream

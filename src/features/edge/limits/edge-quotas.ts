@@ -1,9 +1,9 @@
-import type { HeldItems } from '../../../cluster/access/held-items.js';
-import { heapCosts, type Payer } from '../../../cluster/access/machine/quotas.js';
-import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
-import { findDecodedSize } from '../../../io/codec/sliced-reader.js';
+import type { HeldItems } from '../../../cluster/access/held-items.ts';
+import { heapCosts, type Payer } from '../../../cluster/access/machine/quotas.ts';
+import { throwRefusal, type Usage } from '../../../cluster/access/usage.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
+import { findDecodedSize } from '../../../io/codec/sliced-reader.ts';
 
 /** Estimated memory of an open request, in addition to its value. */
 const requestBytes = 2048;

@@ -1,12 +1,12 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { readField } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { toJson } from '../../../base/plain-json.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { allOutdated } from '../../../cluster/access/system-names.js';
-import type { EventStream, StreamEvent } from '../../../state/streams/api.js';
-import { outdatedLengthMax } from './outbox-messages.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { readField } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { allOutdated } from '../../../cluster/access/system-names.ts';
+import type { EventStream, StreamEvent } from '../../../state/streams/api.ts';
+import { outdatedLengthMax } from './outbox-messages.ts';
 
 /** A record that has waited for this long begins a backlog. A failover takes less. */
 const backlogAfterMs = 30_000;

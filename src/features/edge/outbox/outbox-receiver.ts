@@ -1,16 +1,16 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import type { Principal } from '../../../cluster/access/principal.js';
-import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { outdatedHeader, receivedHeader } from '../../../cluster/access/system-names.js';
-import type { PackedPublishOptions } from '../../../cluster/bus/publish-options.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
-import { findMembersWithout, outdatedReportsCapability } from '../../../host/member-traits.js';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import { ensureDirectory, knowsLabels } from '../../devices/api/follow-labels.js';
-import { type OutboxEntry, type OutboxResponse, outboxWindow, outdatedLengthMax } from './outbox-messages.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import { isLabelSelector } from '../../../cluster/access/scope.ts';
+import { outdatedHeader, receivedHeader } from '../../../cluster/access/system-names.ts';
+import type { PackedPublishOptions } from '../../../cluster/bus/publish-options.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { findMembersWithout, outdatedReportsCapability } from '../../../host/member-traits.ts';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { ensureDirectory, knowsLabels } from '../../devices/api/follow-labels.ts';
+import { type OutboxEntry, type OutboxResponse, outboxWindow, outdatedLengthMax } from './outbox-messages.ts';
 
 /** An event of an edge as the hub publishes it. */
 export interface AdmittedEvent {

@@ -1,25 +1,25 @@
-import type { CancelTimer, Clock } from '../../../base/clock.js';
-import { errorText } from '../../../base/errors.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { Listeners } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
-import { findEpochMs } from '../../../base/time/epoch.js';
-import { every } from '../../../base/time/every.js';
-import { sleep, waitFor } from '../../../base/time/waiting.js';
-import { matchesPattern, topicToSegments } from '../../../base/topic.js';
-import { findReceivedMs, outboxStream, outdatedHeader } from '../../../cluster/access/system-names.js';
-import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { Counter } from '../../../io/metrics/api.js';
-import type { StreamEvent, StreamGap, StreamSettings } from '../../../state/streams/api.js';
-import type { NodeStreams } from '../../../state/streams/api/engine.js';
-import type { ByteThrottle } from '../byte-throttle.js';
-import type { BacklogIndex } from './backlog-index.js';
-import type { HubClock } from './hub-clock.js';
-import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.js';
-import { toOutboxTopics } from './outbox-topics.js';
+import type { CancelTimer, Clock } from '../../../base/clock.ts';
+import { errorText } from '../../../base/errors.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { findEpochMs } from '../../../base/time/epoch.ts';
+import { every } from '../../../base/time/every.ts';
+import { sleep, waitFor } from '../../../base/time/waiting.ts';
+import { matchesPattern, topicToSegments } from '../../../base/topic.ts';
+import { findReceivedMs, outboxStream, outdatedHeader } from '../../../cluster/access/system-names.ts';
+import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { Counter } from '../../../io/metrics/api.ts';
+import type { StreamEvent, StreamGap, StreamSettings } from '../../../state/streams/api.ts';
+import type { NodeStreams } from '../../../state/streams/api/engine.ts';
+import type { ByteThrottle } from '../byte-throttle.ts';
+import type { BacklogIndex } from './backlog-index.ts';
+import type { HubClock } from './hub-clock.ts';
+import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.ts';
+import { toOutboxTopics } from './outbox-topics.ts';
 
 /** The dependencies that stay the same for all connections of an edge's node. */
 export interface OutboxParts {

@@ -1,4 +1,4 @@
-import { parsePattern } from '../../../base/topic.js';
+import { parsePattern } from '../../../base/topic.ts';
 
 const deviceMessages = [
   ['device', '*', '*', 'message', 'property', 'report'],

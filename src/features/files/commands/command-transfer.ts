@@ -1,10 +1,10 @@
 import { createHash, type Hash } from 'node:crypto';
-import { unlessAborted } from '../../../base/abort-listener.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { createProgress } from '../../../host/commands/progress.js';
-import type { FilesCaller } from '../files-caller.js';
-import { filesService, partBytes } from '../wires.js';
+import { unlessAborted } from '../../../base/abort-listener.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { createProgress } from '../../../host/commands/progress.ts';
+import type { FilesCaller } from '../files-caller.ts';
+import { filesService, partBytes } from '../wires.ts';
 
 /**
  * Creates the `FilesCaller` through which a CLI command calls the files service. A command that uses a login goes

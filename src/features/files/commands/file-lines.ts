@@ -1,5 +1,5 @@
-import { timeToText } from '../../../base/date-text.js';
-import type { FileInfo, SignedFile } from '../api.js';
+import { timeToText } from '../../../base/date-text.ts';
+import type { FileInfo, SignedFile } from '../api.ts';
 
 /** Formats a file as one line of a list. */
 export function fileToLine({ name, size, sha256, storedMs }: FileInfo): string {

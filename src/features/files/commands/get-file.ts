@@ -2,14 +2,14 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { appendFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { optionError } from '../../../base/option-checks.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { download } from '../download.js';
-import { toBaseName } from '../file-names.js';
-import { callWithDeadline } from '../files-caller.js';
-import { wires } from '../wires.js';
-import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { download } from '../download.ts';
+import { toBaseName } from '../file-names.ts';
+import { callWithDeadline } from '../files-caller.ts';
+import { wires } from '../wires.ts';
+import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.ts';
 
 interface GetInput {
   readonly name: string;

@@ -1,11 +1,11 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { optionError, withoutUndefined } from '../../../base/option-checks.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { upload } from '../upload.js';
-import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.js';
-import { fileToLine } from './file-lines.js';
+import { optionError, withoutUndefined } from '../../../base/option-checks.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { upload } from '../upload.ts';
+import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.ts';
+import { fileToLine } from './file-lines.ts';
 
 interface PutInput {
   readonly path: string;

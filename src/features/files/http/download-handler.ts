@@ -1,15 +1,15 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.js';
-import { WarningLog } from '../../../base/warning-log.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import type { HostParts } from '../../../host/host-parts.js';
-import { isRetryable, retryThroughFailover } from '../files-caller.js';
-import { chooseRange } from '../machine/byte-range.js';
-import { type OpenContent, type SignedContents, slicePart } from '../signed-contents.js';
-import { noContentError } from '../signed-urls.js';
-import { partBytes } from '../wires.js';
-import { fileMetrics } from '../file-metrics.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.ts';
+import { WarningLog } from '../../../base/warning-log.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import type { HostParts } from '../../../host/host-parts.ts';
+import { isRetryable, retryThroughFailover } from '../files-caller.ts';
+import { chooseRange } from '../machine/byte-range.ts';
+import { type OpenContent, type SignedContents, slicePart } from '../signed-contents.ts';
+import { noContentError } from '../signed-urls.ts';
+import { partBytes } from '../wires.ts';
+import { fileMetrics } from '../file-metrics.ts';
 
 /** Maximum number of concurrent downloads: in total, and from one address. */
 const [downloadsMax, downloadsPerAddressMax] = [2000, 1000];

@@ -1,21 +1,21 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { addressToText, findAddress } from '../../../base/address.js';
-import { must } from '../../../base/assert.js';
-import { remoteToSource } from '../../../base/ip-range.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import { watchCertificates } from '../../../io/tls/certificates.js';
-import { clientCertificates } from '../../../io/tls/tls-options.js';
-import { connectionToDuplex } from '../../../io/transport/connection-duplex.js';
-import type { Connection, Connections } from '../../../io/transport/connections.js';
-import { LayeredListener } from '../../../io/transport/layered-listener.js';
-import { throttleRequests } from '../../../io/transport/throttled-requests.js';
-import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/unauthenticated-limit.js';
-import { TlsLayer } from '../../../io/transport/tls-layer.js';
-import type { FilesHostOptions } from '../options.js';
-import type { SignedContents } from '../signed-contents.js';
-import { DownloadHandler } from './download-handler.js';
+import { addressToText, findAddress } from '../../../base/address.ts';
+import { must } from '../../../base/assert.ts';
+import { remoteToSource } from '../../../base/ip-range.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { WatchedFiles } from '../../../io/nodejs/watched-files.ts';
+import { watchCertificates } from '../../../io/tls/certificates.ts';
+import { clientCertificates } from '../../../io/tls/tls-options.ts';
+import { connectionToDuplex } from '../../../io/transport/connection-duplex.ts';
+import type { Connection, Connections } from '../../../io/transport/connections.ts';
+import { LayeredListener } from '../../../io/transport/layered-listener.ts';
+import { throttleRequests } from '../../../io/transport/throttled-requests.ts';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/unauthenticated-limit.ts';
+import { TlsLayer } from '../../../io/transport/tls-layer.ts';
+import type { FilesHostOptions } from '../options.ts';
+import type { SignedContents } from '../signed-contents.ts';
+import { DownloadHandler } from './download-handler.ts';
 
 type PortOptions = NonNullable<FilesHostOptions['files']>;
 

@@ -2,8 +2,8 @@
  * Pure decisions about the catalog, which is the list of stored files and uploads in the registry: whether an upload
  * fits the quotas, and which uploads are abandoned. A *content* is the stored bytes of one upload or file.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
 
 /** Anything that counts against a quota: a file, an upload, or a content that is not deleted yet. */
 export interface Occupant {

@@ -3,7 +3,7 @@
  * with their completeness notes, and can be restricted to a device scope and a tenant.
  */
 
-export { HistoryIntake } from '../intake/history-intake.js';
-export { nestReadings } from '../query/nest-readings.js';
-export { readRange } from '../query/query-fields.js';
-export { historyService, queryTimeoutMs, wires as historyWires } from '../wires.js';
+export { HistoryIntake } from '../intake/history-intake.ts';
+export { nestReadings } from '../query/nest-readings.ts';
+export { readRange } from '../query/query-fields.ts';
+export { historyService, queryTimeoutMs, wires as historyWires } from '../wires.ts';

@@ -3,9 +3,9 @@
  * summaries or timeline entries. The frame is a version byte, a kind byte, the content, and a 32-bit checksum of all of
  * these.
  */
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { hashBytes } from '../../../base/hash.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { hashBytes } from '../../../base/hash.ts';
 
 /** The kinds of blocks, with the code that is stored in a block's second byte. */
 export const blockKinds = { readings: 1, hours: 2, entries: 3 } as const;

@@ -3,9 +3,9 @@
  * value of one property at one time. Devices report *points*, with several properties for one time, whereas a *column*
  * has all times and values of one property.
  */
-import { must } from '../../../base/assert.js';
-import type { HistoryPoint, HistoryValue } from '../api/history-data.js';
-import { countBefore } from '../machine/periods.js';
+import { must } from '../../../base/assert.ts';
+import type { HistoryPoint, HistoryValue } from '../api/history-data.ts';
+import { countBefore } from '../machine/periods.ts';
 
 /** The readings of one property of one device. Lists of columns are sorted by property, and contain no empty column. */
 export interface Column {

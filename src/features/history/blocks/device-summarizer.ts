@@ -1,9 +1,9 @@
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import type { DeviceSummaries, StoreQuery } from '../history-store.js';
-import { countBefore, findPeriod, hourMs } from '../machine/periods.js';
-import { joinSummaries, type Summary, summarizeRange } from '../machine/summary.js';
-import { byProperty, type Column, isSelected } from './columns.js';
-import { columnsPerSlice, decodeHourLists, hoursToSummary } from './hour-block.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import type { DeviceSummaries, StoreQuery } from '../history-store.ts';
+import { countBefore, findPeriod, hourMs } from '../machine/periods.ts';
+import { joinSummaries, type Summary, summarizeRange } from '../machine/summary.ts';
+import { byProperty, type Column, isSelected } from './columns.ts';
+import { columnsPerSlice, decodeHourLists, hoursToSummary } from './hour-block.ts';
 
 type DeviceQuery = Omit<StoreQuery, 'devices'>;
 

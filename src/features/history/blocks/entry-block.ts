@@ -1,9 +1,9 @@
-import { errorText } from '../../../base/errors.js';
-import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
-import type { HistoryEntry, HistoryEntryKind } from '../api/history-data.js';
-import { beginBlock, checkEnd, endBlock, openBlock, throwCorruptBlock } from './block-frame.js';
-import { readNumbers, writeNumbers } from './number-list.js';
-import { readStrings, writeStrings } from './string-list.js';
+import { errorText } from '../../../base/errors.ts';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
+import type { HistoryEntry, HistoryEntryKind } from '../api/history-data.ts';
+import { beginBlock, checkEnd, endBlock, openBlock, throwCorruptBlock } from './block-frame.ts';
+import { readNumbers, writeNumbers } from './number-list.ts';
+import { readStrings, writeStrings } from './string-list.ts';
 
 /** A kind is stored as its index in this list, so the order must not change. */
 const kinds: readonly HistoryEntryKind[] = ['event', 'command', 'connection', 'alarm'];

@@ -13,11 +13,11 @@
  * 2. The *short form*: stores only the readings of short hours, and every field of long hours.
  * 3. A *complete* block: the short form without any long hour. All raw readings can be recovered from it.
  */
-import { must } from '../../../base/assert.js';
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import type { HistoryAggregate, HistoryValue } from '../api/history-data.js';
-import { hourMs } from '../machine/periods.js';
+import { must } from '../../../base/assert.ts';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import type { HistoryAggregate, HistoryValue } from '../api/history-data.ts';
+import { hourMs } from '../machine/periods.ts';
 import {
   addToSummary,
   joinSummaries,
@@ -25,12 +25,12 @@ import {
   type Summary,
   summarizeRange,
   valueToNumber,
-} from '../machine/summary.js';
-import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.js';
-import { type Column, isSelected } from './columns.js';
-import { findScale, readNumbers, writeNumbers } from './number-list.js';
-import { readString, writeString } from './string-list.js';
-import { readValues, writeValues } from './value-list.js';
+} from '../machine/summary.ts';
+import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.ts';
+import { type Column, isSelected } from './columns.ts';
+import { findScale, readNumbers, writeNumbers } from './number-list.ts';
+import { readString, writeString } from './string-list.ts';
+import { readValues, writeValues } from './value-list.ts';
 
 /** The summaries of one property of one device: one for each UTC hour that has readings, oldest first. */
 export interface HourColumn {

@@ -2,7 +2,7 @@
  * Compact encoding of integer lists: division by the greatest common divisor, up to two rounds of delta encoding,
  * zigzag encoding, and bit packing in groups.
  */
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 
 /**
  * Maximum magnitude of an integer in a list. Up to it, second-order differences are still exact, even after zigzag

@@ -5,8 +5,8 @@
  * 2130 and 2145. A number that does not survive the scaling is an *exception*, and is stored separately as a float,
  * with its index. If scaling does not pay, the whole list is stored as floats.
  */
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { integerMax, readIntegers, writeIntegers } from './integer-list.ts';
 
 const scales: readonly number[] = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
 

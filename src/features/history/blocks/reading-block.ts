@@ -2,13 +2,13 @@
  * The stored form (a block) of the raw readings of one device in the embedded history. A column has the times and
  * values of one property.
  */
-import type { ByteReader } from '../../../base/bytes.js';
-import { countBefore } from '../machine/periods.js';
-import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.js';
-import { type Column, isSelected, listTimes, mergeColumns } from './columns.js';
-import { readNumbers, writeNumbers } from './number-list.js';
-import { readString, writeString } from './string-list.js';
-import { readValues, writeValues } from './value-list.js';
+import type { ByteReader } from '../../../base/bytes.ts';
+import { countBefore } from '../machine/periods.ts';
+import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.ts';
+import { type Column, isSelected, listTimes, mergeColumns } from './columns.ts';
+import { readNumbers, writeNumbers } from './number-list.ts';
+import { readString, writeString } from './string-list.ts';
+import { readValues, writeValues } from './value-list.ts';
 
 /** Encodes the readings of one device. The columns share one list of times. */
 export function encodeReadings(columns: readonly Column[]): Uint8Array {

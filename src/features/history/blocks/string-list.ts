@@ -1,6 +1,6 @@
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { isWellFormed } from '../../../base/text.js';
-import { readNumbers, writeNumbers } from './number-list.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { isWellFormed } from '../../../base/text.ts';
+import { readNumbers, writeNumbers } from './number-list.ts';
 
 /**
  * Writes a string losslessly. UTF-8 cannot represent a lone surrogate, so a string that has one, or that starts with

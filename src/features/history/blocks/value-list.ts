@@ -1,8 +1,8 @@
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { HistoryValue } from '../api/history-data.js';
-import { integerMax } from './integer-list.js';
-import { readNumbers, writeNumbers } from './number-list.js';
-import { readStrings, writeStrings } from './string-list.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { HistoryValue } from '../api/history-data.ts';
+import { integerMax } from './integer-list.ts';
+import { readNumbers, writeNumbers } from './number-list.ts';
+import { readStrings, writeStrings } from './string-list.ts';
 
 /** Values of the first byte of a list: it has only numbers, or values of mixed types. */
 const onlyNumbersForm = 0;

@@ -1,13 +1,13 @@
 import { open, rename, rm } from 'node:fs/promises';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { escapeControls } from '../../../base/log-text.js';
-import { optionError } from '../../../base/option-checks.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import type { HistoryPage, HistoryPoint } from '../api.js';
-import { WideTable } from '../files/wide-table.js';
-import { csvHeader, pointsToCsv } from '../files/write-csv.js';
-import { createTimeFormatter, noteCompleteness } from './print-history.js';
-import { createProgress } from '../../../host/commands/progress.js';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import type { HistoryPage, HistoryPoint } from '../api.ts';
+import { WideTable } from '../files/wide-table.ts';
+import { csvHeader, pointsToCsv } from '../files/write-csv.ts';
+import { createTimeFormatter, noteCompleteness } from './print-history.ts';
+import { createProgress } from '../../../host/commands/progress.ts';
 
 type Batches = AsyncIterable<readonly HistoryPoint[]>;
 
@@ -74,7 +74,7 @@ async function chooseFormat(
 ): Promise<(batches: Batches) => AsyncIterable<string | Uint8Array>> {
   if (!/\.csv$/i.test(path)) {
     if (wide || localTimes) throw optionError('the file', 'with these flags, give a name that ends with .csv', path);
-    if (/\.parquet$/i.test(path)) return (await import('../files/write-parquet.js')).pointsToParquet;
+    if (/\.parquet$/i.test(path)) return (await import('../files/write-parquet.ts')).pointsToParquet;
     throw optionError('the file', 'give a name that ends with .csv or .parquet', path);
   }
   if (localTimes && zone === undefined) {

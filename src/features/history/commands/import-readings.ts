@@ -1,18 +1,18 @@
 import { open } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { Spellings } from '../../../config/spellings.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { escapeControls } from '../../../base/log-text.js';
-import type { GuestCommandRuntime, CommandRuntime } from '../../../host/commands/command.js';
-import { listProducts } from '../../devices/api/list-products.js';
-import type { ProductModel } from '../../devices/api/product.js';
-import type { HistoryPoint } from '../api.js';
-import type { FileOptions } from '../files/file-options.js';
-import { describeSimilarProperties } from '../files/similar-properties.js';
-import { checkPoint, weighPoint } from '../query/check-point.js';
-import type { WriteRequest, WriteResult } from '../wires.js';
-import { type OpenedFile, openReadingsFile } from './open-readings-file.js';
-import { createProgress } from '../../../host/commands/progress.js';
+import { Spellings } from '../../../config/spellings.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import type { GuestCommandRuntime, CommandRuntime } from '../../../host/commands/command.ts';
+import { listProducts } from '../../devices/api/list-products.ts';
+import type { ProductModel } from '../../devices/api/product.ts';
+import type { HistoryPoint } from '../api.ts';
+import type { FileOptions } from '../files/file-options.ts';
+import { describeSimilarProperties } from '../files/similar-properties.ts';
+import { checkPoint, weighPoint } from '../query/check-point.ts';
+import type { WriteRequest, WriteResult } from '../wires.ts';
+import { type OpenedFile, openReadingsFile } from './open-readings-file.ts';
+import { createProgress } from '../../../host/commands/progress.ts';
 
 /** Flags of `scalebus readings import`. */
 export interface ImportFlags extends FileOptions {

@@ -2,16 +2,16 @@ import type { FileHandle } from 'node:fs/promises';
 import { pipeline } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import zlib from 'node:zlib';
-import { errorText } from '../../../base/errors.js';
-import { bytesToText } from '../../../base/text.js';
-import { isWorkbook, readSheet, type SheetRows, sheetToCsv } from '../../../host/commands/read-workbook.js';
-import { findColumns, invalid, valueRoles } from '../files/file-columns.js';
-import { findHeader, type Header, headLines } from '../files/find-header.js';
-import type { Pass } from '../files/open-table.js';
-import { readCsv } from '../files/read-csv.js';
-import type { ParquetSource } from '../files/read-parquet.js';
-import type { FileOptions } from '../files/file-options.js';
-import type { ReadingsFile } from '../files/row-reader.js';
+import { errorText } from '../../../base/errors.ts';
+import { bytesToText } from '../../../base/text.ts';
+import { isWorkbook, readSheet, type SheetRows, sheetToCsv } from '../../../host/commands/read-workbook.ts';
+import { findColumns, invalid, valueRoles } from '../files/file-columns.ts';
+import { findHeader, type Header, headLines } from '../files/find-header.ts';
+import type { Pass } from '../files/open-table.ts';
+import { readCsv } from '../files/read-csv.ts';
+import type { ParquetSource } from '../files/read-parquet.ts';
+import type { FileOptions } from '../files/file-options.ts';
+import type { ReadingsFile } from '../files/row-reader.ts';
 
 /** A `ReadingsFile` that can report its progress. */
 export interface OpenedFile extends ReadingsFile {
@@ -45,7 +45,7 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
   };
   const firstChunk = await readAt(null, chunkBytes);
   if (bytesToText(firstChunk.subarray(0, 4)) === 'PAR1') {
-    const { readParquet } = await import('../files/read-parquet.js');
+    const { readParquet } = await import('../files/read-parquet.ts');
     const slice = async (start: number, end = size): Promise<ArrayBuffer> =>
       (await readAt(start, Math.min(end, size) - start)).buffer;
     const file = await readParquet({ file: { byteLength: size, slice }, compressors }, options);

@@ -1,9 +1,9 @@
-import { durationToText } from '../../../config/units.js';
-import { timeToText } from '../../../base/date-text.js';
-import { escapeControls } from '../../../base/log-text.js';
-import { toJson } from '../../../base/plain-json.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { eachPage } from '../../../host/operations/paging.js';
+import { durationToText } from '../../../config/units.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
 import type {
   HistoryAnswer,
   HistoryCompleteness,
@@ -11,10 +11,10 @@ import type {
   HistoryInfo,
   HistoryPage,
   HistoryPoint,
-} from '../api.js';
-import { resultToRows } from '../query/result-rows.js';
-import { aggregateNames } from '../query/query-fields.js';
-import { openZone } from '../query/time-text.js';
+} from '../api.ts';
+import { resultToRows } from '../query/result-rows.ts';
+import { aggregateNames } from '../query/query-fields.ts';
+import { openZone } from '../query/time-text.ts';
 
 /** Lag of the store above which a note is printed. */
 const lagMsMax = 10_000;

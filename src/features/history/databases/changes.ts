@@ -3,9 +3,9 @@
  * the queue of a bridge. A row is either a reading (one value of a device's property) or an entry (an event, command,
  * connect or alarm).
  */
-import type { HistoryEntry } from '../api.js';
-import type { EventRows } from '../intake/history-intake.js';
-import type { Changes, Reading } from './history-database.js';
+import type { HistoryEntry } from '../api.ts';
+import type { EventRows } from '../intake/history-intake.ts';
+import type { Changes, Reading } from './history-database.ts';
 
 /** The effect of one queue message: rows to write, or a device to remove. */
 export type Change = EventRows | { readonly removed: string };

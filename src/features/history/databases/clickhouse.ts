@@ -1,11 +1,11 @@
-import { ByteWriter } from '../../../base/bytes.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { textToBytes } from '../../../base/text.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { clickHouseToken, type Refusal } from '../../bridges/api/feature-bridge.js';
-import type { HistoryEntry } from '../api.js';
-import type { DeviceRange } from '../history-store.js';
+import { ByteWriter } from '../../../base/bytes.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { clickHouseToken, type Refusal } from '../../bridges/api/feature-bridge.ts';
+import type { HistoryEntry } from '../api.ts';
+import type { DeviceRange } from '../history-store.ts';
 import type {
   Changes,
   DatabaseConfig,
@@ -16,9 +16,9 @@ import type {
   Row,
   SummaryFilter,
   Window,
-} from './history-database.js';
-import { HttpDatabase } from './http-database.js';
-import { digestOf, escapeText, readNumber, readText, valueToCells } from './rows.js';
+} from './history-database.ts';
+import { HttpDatabase } from './http-database.ts';
+import { digestOf, escapeText, readNumber, readText, valueToCells } from './rows.ts';
 
 /** Time span of one table partition. Old data expires by dropping whole partitions. */
 const weekMs = 604_800_000;

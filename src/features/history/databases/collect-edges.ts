@@ -1,11 +1,11 @@
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import type { StreamSettings, StreamSource } from '../../../state/streams/api.js';
-import type { NodeStreams } from '../../../state/streams/api/engine.js';
-import { streams as streamsFeature } from '../../../state/streams/feature.js';
-import type { RecordedEvent } from '../intake/history-intake.js';
-import { setStream } from './set-stream.js';
-import { builtIn } from '../../../cluster/bus/subscribe-options.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { StreamSettings, StreamSource } from '../../../state/streams/api.ts';
+import type { NodeStreams } from '../../../state/streams/api/engine.ts';
+import { streams as streamsFeature } from '../../../state/streams/feature.ts';
+import type { RecordedEvent } from '../intake/history-intake.ts';
+import { setStream } from './set-stream.ts';
+import { builtIn } from '../../../cluster/bus/subscribe-options.ts';
 
 export interface EdgeCollection {
   readonly history: string;

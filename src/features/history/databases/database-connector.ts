@@ -6,15 +6,15 @@
  * must not delete rows that came after it. So that it does not block the queue, a slow removal leaves the queue and
  * becomes *pending*, and the later changes of its device are *held* in a separate stream until it has finished.
  */
-import { every } from '../../../base/time/every.js';
-import { cautiousMs } from '../../../base/time/cautious-time.js';
-import type { BridgeContext, BridgeEnd, BridgeLink, BridgeMessage } from '../../bridges/api/bridge.js';
-import { type EncodedMessage, BatchOutcome, requireOneHost } from '../../bridges/api/feature-bridge.js';
-import type { EventRows } from '../intake/history-intake.js';
-import { type Change, devicesOf, joinChanges, withoutRemovedRows } from './changes.js';
-import { HeldDevices, type HoldingParts } from './held-devices.js';
-import type { DatabaseConfig, HistoryDatabase, OpenDatabase } from './history-database.js';
-import { Removals } from './removals.js';
+import { every } from '../../../base/time/every.ts';
+import { cautiousMs } from '../../../base/time/cautious-time.ts';
+import type { BridgeContext, BridgeEnd, BridgeLink, BridgeMessage } from '../../bridges/api/bridge.ts';
+import { type EncodedMessage, BatchOutcome, requireOneHost } from '../../bridges/api/feature-bridge.ts';
+import type { EventRows } from '../intake/history-intake.ts';
+import { type Change, devicesOf, joinChanges, withoutRemovedRows } from './changes.ts';
+import { HeldDevices, type HoldingParts } from './held-devices.ts';
+import type { DatabaseConfig, HistoryDatabase, OpenDatabase } from './history-database.ts';
+import { Removals } from './removals.ts';
 
 /** The removal state of one link: the deletions that are running, and the devices whose changes are held. */
 export interface LinkRemovals {

@@ -1,14 +1,14 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.js';
-import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreSelection } from '../history-store.js';
-import { checkResultCost } from '../machine/query-cost.js';
-import { addToSummary, startSummary, type Summary } from '../machine/summary.js';
-import { entryToKey } from './changes.js';
-import type { HistoryDatabase, Reading, Row, SummaryFilter } from './history-database.js';
-import { readByTime } from './read-by-time.js';
-import { isExactRow, readNumber, readText, rowToEntry, rowToReading, rowToSummary } from './rows.js';
-import { type Stretch, toStretches } from './stretches.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.ts';
+import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreSelection } from '../history-store.ts';
+import { checkResultCost } from '../machine/query-cost.ts';
+import { addToSummary, startSummary, type Summary } from '../machine/summary.ts';
+import { entryToKey } from './changes.ts';
+import type { HistoryDatabase, Reading, Row, SummaryFilter } from './history-database.ts';
+import { readByTime } from './read-by-time.ts';
+import { isExactRow, readNumber, readText, rowToEntry, rowToReading, rowToSummary } from './rows.ts';
+import { type Stretch, toStretches } from './stretches.ts';
 
 /** Limits on the cost of one query in a database, in addition to the deadline of each statement. */
 export const databaseLimits = {

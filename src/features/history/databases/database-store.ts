@@ -1,12 +1,12 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import { listNames } from '../../../host/node-health.js';
-import type { BridgeInfo } from '../../bridges/api.js';
-import { type FeatureBridge, groupBy } from '../../bridges/api/feature-bridge.js';
-import { refToName } from '../../devices/api/device-names.js';
-import type { HistoryEntry, HistoryPoint } from '../api.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { listNames } from '../../../host/node-health.ts';
+import type { BridgeInfo } from '../../bridges/api.ts';
+import { type FeatureBridge, groupBy } from '../../bridges/api/feature-bridge.ts';
+import { refToName } from '../../devices/api/device-names.ts';
+import type { HistoryEntry, HistoryPoint } from '../api.ts';
 import type {
   DeviceRange,
   DeviceSummaries,
@@ -16,14 +16,14 @@ import type {
   StoreQuery,
   StoreRange,
   StoreSelection,
-} from '../history-store.js';
-import type { EventRows } from '../intake/history-intake.js';
-import { readingLimits } from '../intake/reading-limits.js';
-import { entryKinds } from '../query/query-fields.js';
-import { joinChanges } from './changes.js';
-import { type RunStatement, DatabaseReader } from './database-reader.js';
-import type { HistoryDatabase } from './history-database.js';
-import { removeTopic, writeTopic } from './queue-messages.js';
+} from '../history-store.ts';
+import type { EventRows } from '../intake/history-intake.ts';
+import { readingLimits } from '../intake/reading-limits.ts';
+import { entryKinds } from '../query/query-fields.ts';
+import { joinChanges } from './changes.ts';
+import { type RunStatement, DatabaseReader } from './database-reader.ts';
+import type { HistoryDatabase } from './history-database.ts';
+import { removeTopic, writeTopic } from './queue-messages.ts';
 
 export interface DatabaseStoreParts {
   readonly clock: Clock;

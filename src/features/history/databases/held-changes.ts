@@ -1,10 +1,10 @@
-import { readField } from '../../../base/errors.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import type { EventStream, StreamDefinition, StreamGap, StreamInfo } from '../../../state/streams/api.js';
-import type { NodeStreams } from '../../../state/streams/api/engine.js';
-import type { EventRows } from '../intake/history-intake.js';
-import { heldTopic, readHeld } from './queue-messages.js';
-import { setStream } from './set-stream.js';
+import { readField } from '../../../base/errors.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import type { EventStream, StreamDefinition, StreamGap, StreamInfo } from '../../../state/streams/api.ts';
+import type { NodeStreams } from '../../../state/streams/api/engine.ts';
+import type { EventRows } from '../intake/history-intake.ts';
+import { heldTopic, readHeld } from './queue-messages.ts';
+import { setStream } from './set-stream.ts';
 
 /** The rows of one queue message, which all belong to one device. */
 export interface HeldChange {

@@ -1,16 +1,16 @@
-import { ClusterError } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { every } from '../../../base/time/every.js';
-import { within } from '../../../base/time/waiting.js';
-import type { StreamGap } from '../../../state/streams/api.js';
-import type { BridgeContext } from '../../bridges/api/bridge.js';
-import type { EventRows } from '../intake/history-intake.js';
-import { joinChanges } from './changes.js';
-import type { HeldChange, HeldChanges } from './held-changes.js';
-import type { HistoryDatabase } from './history-database.js';
-import { pendingMax, type PendingRemoval, type PendingRemovals } from './pending-removals.js';
-import { heldTopic } from './queue-messages.js';
-import type { Removals } from './removals.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { every } from '../../../base/time/every.ts';
+import { within } from '../../../base/time/waiting.ts';
+import type { StreamGap } from '../../../state/streams/api.ts';
+import type { BridgeContext } from '../../bridges/api/bridge.ts';
+import type { EventRows } from '../intake/history-intake.ts';
+import { joinChanges } from './changes.ts';
+import type { HeldChange, HeldChanges } from './held-changes.ts';
+import type { HistoryDatabase } from './history-database.ts';
+import { pendingMax, type PendingRemoval, type PendingRemovals } from './pending-removals.ts';
+import { heldTopic } from './queue-messages.ts';
+import type { Removals } from './removals.ts';
 
 /** Dependencies of `HeldDevices`. They outlive any one link to the database. */
 export interface HoldingParts {

@@ -3,11 +3,11 @@
  * *readings*, which are the values of device properties, and one for *entries*, which are events, commands, connects
  * and alarms. A *summary* has the statistics of one property of a device in one period.
  */
-import type { Clock } from '../../../base/clock.js';
-import type { BridgeServer } from '../../bridges/api/bridge.js';
-import type { Refusal } from '../../bridges/api/feature-bridge.js';
-import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';
-import type { DeviceRange } from '../history-store.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { BridgeServer } from '../../bridges/api/bridge.ts';
+import type { Refusal } from '../../bridges/api/feature-bridge.ts';
+import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.ts';
+import type { DeviceRange } from '../history-store.ts';
 
 /** A result row, keyed by column name. `rows.ts` has the functions that parse it. */
 export type Row = Readonly<Record<string, unknown>>;

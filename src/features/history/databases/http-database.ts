@@ -1,9 +1,9 @@
-import { bytesToBase64 } from '../../../base/base64.js';
-import { textToBytes } from '../../../base/text.js';
-import { within } from '../../../base/time/waiting.js';
-import { type HttpResponse, HttpClient } from '../../../io/http-client/http-client.js';
-import { firstHost, type Refusal, toError, toRefusal } from '../../bridges/api/feature-bridge.js';
-import type { DatabaseConfig } from './history-database.js';
+import { bytesToBase64 } from '../../../base/base64.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { within } from '../../../base/time/waiting.ts';
+import { type HttpResponse, HttpClient } from '../../../io/http-client/http-client.ts';
+import { firstHost, type Refusal, toError, toRefusal } from '../../bridges/api/feature-bridge.ts';
+import type { DatabaseConfig } from './history-database.ts';
 
 /** The settings that differ between the databases with an HTTP API. */
 export interface HttpDialect {

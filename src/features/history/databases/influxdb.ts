@@ -1,8 +1,8 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import type { Refusal } from '../../bridges/api/feature-bridge.js';
-import type { HistoryEntry } from '../api.js';
-import type { DeviceRange } from '../history-store.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import type { Refusal } from '../../bridges/api/feature-bridge.ts';
+import type { HistoryEntry } from '../api.ts';
+import type { DeviceRange } from '../history-store.ts';
 import type {
   Changes,
   DatabaseConfig,
@@ -14,9 +14,9 @@ import type {
   SummaryFilter,
   Tables,
   Window,
-} from './history-database.js';
-import { HttpDatabase } from './http-database.js';
-import { digestOf, escapeText, isExactRow, readNumber, valueToCells } from './rows.js';
+} from './history-database.ts';
+import { HttpDatabase } from './http-database.ts';
+import { digestOf, escapeText, isExactRow, readNumber, valueToCells } from './rows.ts';
 
 /**
  * Tag value for entries without a device, since a tag cannot be empty. It has no slash, so it is never a device name.

@@ -3,8 +3,8 @@
  * resolved only when it is used. Reports reach the database through the queue of a bridge.
  */
 
-import type { Resolved } from '../../../config/field.js';
-import { boolean, choice, count, duration, either, fields, lateSecret, size, text } from '../../../config/kinds.js';
+import type { Resolved } from '../../../config/field.ts';
+import { boolean, choice, count, duration, either, fields, lateSecret, size, text } from '../../../config/kinds.ts';
 
 const tlsFields = fields({
   /** The trusted CA certificates, in PEM format. @defaultValue the CAs built into Node.js */

@@ -1,7 +1,7 @@
-import { must } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { ConnectorState, ConnectorStateOwner } from '../../bridges/api/feature-bridge.js';
-import { removeTopic } from './queue-messages.js';
+import { must } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { ConnectorState, ConnectorStateOwner } from '../../bridges/api/feature-bridge.ts';
+import { removeTopic } from './queue-messages.ts';
 
 /** A removal of a device that has left the queue before it finished. */
 export interface PendingRemoval {

@@ -1,11 +1,11 @@
-import type { Clock } from '../../../base/clock.js';
-import { timeToText } from '../../../base/date-text.js';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { DatabasePool } from '../../../io/sql/database-pool.js';
-import { databasePorts, loadPostgresqlDriver } from '../../../io/sql/sql-drivers.js';
-import { type Refusal, serverToLogin, timescaleSql, toHypertableSql } from '../../bridges/api/feature-bridge.js';
-import type { DeviceRange } from '../history-store.js';
+import type { Clock } from '../../../base/clock.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { DatabasePool } from '../../../io/sql/database-pool.ts';
+import { databasePorts, loadPostgresqlDriver } from '../../../io/sql/sql-drivers.ts';
+import { type Refusal, serverToLogin, timescaleSql, toHypertableSql } from '../../bridges/api/feature-bridge.ts';
+import type { DeviceRange } from '../history-store.ts';
 import type {
   Changes,
   EntryFilter,
@@ -16,8 +16,8 @@ import type {
   SummaryFilter,
   Tables,
   Window,
-} from './history-database.js';
-import { digestOf, escapeText, readNumber, readText, valueToCells } from './rows.js';
+} from './history-database.ts';
+import { digestOf, escapeText, readNumber, readText, valueToCells } from './rows.ts';
 
 /** Loads `pg`, for PostgreSQL and TimescaleDB. */
 export async function loadPostgresql(): Promise<OpenDatabase> {

@@ -3,16 +3,16 @@
  * itself puts into that queue, in addition to events from the bus. Sharing one queue keeps all changes of a device in
  * order.
  */
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { findName } from '../../devices/api/device-names.js';
-import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.js';
-import type { RecordedEvent, EventRows } from '../intake/history-intake.js';
-import { findStorable, isStorablePath, isStorableTime } from '../intake/reading-limits.js';
-import { findMeaning } from '../intake/topic-meaning.js';
-import { entryKinds } from '../query/query-fields.js';
-import type { Change } from './changes.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { findName } from '../../devices/api/device-names.ts';
+import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.ts';
+import type { RecordedEvent, EventRows } from '../intake/history-intake.ts';
+import { findStorable, isStorablePath, isStorableTime } from '../intake/reading-limits.ts';
+import { findMeaning } from '../intake/topic-meaning.ts';
+import { entryKinds } from '../query/query-fields.ts';
+import type { Change } from './changes.ts';
 
 /**
  * Topic for a list of points to write. No history subscribes to any topic in this file, so publishing to them on the

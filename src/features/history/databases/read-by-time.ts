@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Window } from './history-database.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Window } from './history-database.ts';
 
 const batchRowsMax = 2048;
 /** Maximum number of rows with the same timestamp, which must fit into one batch. */

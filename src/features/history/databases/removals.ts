@@ -1,9 +1,9 @@
-import { LimitedLog } from '../../../base/limited-log.js';
-import { Listeners } from '../../../base/listeners.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
-import { waitUntil } from '../../../base/time/waiting.js';
-import type { BridgeContext } from '../../bridges/api/bridge.js';
-import type { HistoryDatabase } from './history-database.js';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
+import { waitUntil } from '../../../base/time/waiting.ts';
+import type { BridgeContext } from '../../bridges/api/bridge.ts';
+import type { HistoryDatabase } from './history-database.ts';
 
 interface Removal {
   stage: 'waiting' | 'running' | 'done';

@@ -1,5 +1,5 @@
-import { perNode } from '../../../host/host-of.js';
-import type { FeatureBridge } from '../../bridges/api/feature-bridge.js';
+import { perNode } from '../../../host/host-of.ts';
+import type { FeatureBridge } from '../../bridges/api/feature-bridge.ts';
 
 /**
  * The bridges that write to the databases of histories whose documents were just replaced, by history name. Each keeps

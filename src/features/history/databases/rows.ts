@@ -3,11 +3,11 @@
  * value of a device's property), an entry (an event, command, connect or alarm), or a summary of the readings of one
  * period.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';
-import type { Summary } from '../machine/summary.js';
-import type { Reading, Row } from './history-database.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.ts';
+import type { Summary } from '../machine/summary.ts';
+import type { Reading, Row } from './history-database.ts';
 
 /** A value, spread over three columns. A bigint has its digits in `text`, and the nearest float in `number`. */
 export interface Cells {

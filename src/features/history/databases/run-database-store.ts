@@ -1,37 +1,37 @@
-import { findSpelling } from '../../../config/similar-names.js';
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { healthOf, listNames } from '../../../host/node-health.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { streams } from '../../../state/streams/feature.js';
-import type { BridgeMessage } from '../../bridges/api/bridge.js';
+import { findSpelling } from '../../../config/similar-names.ts';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { healthOf, listNames } from '../../../host/node-health.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { streams } from '../../../state/streams/feature.ts';
+import type { BridgeMessage } from '../../bridges/api/bridge.ts';
 import {
   checkFeatureBridge,
   type FeatureBridge,
   type FeatureBridgePlan,
   runFeatureBridge,
-} from '../../bridges/api/feature-bridge.js';
-import { HistoryStreams } from '../embedded/history-streams.js';
-import { listStoredCounts } from '../embedded/partitions.js';
-import type { HistoryDefinition } from '../history-definition.js';
-import { historyTopics } from '../intake/history-topics.js';
-import { openIntake } from '../intake/open-intake.js';
-import { TimestampAssigner } from '../intake/own-times.js';
-import type { RunningStore, StoreContext } from '../running-store.js';
-import type { Change } from './changes.js';
-import { forwardEdgeReports, stopEdgeUploads } from './collect-edges.js';
-import { createDatabaseConnector, type DatabaseConnectorOptions, type LinkRemovals } from './database-connector.js';
-import { DatabaseStore } from './database-store.js';
-import { HeldChanges } from './held-changes.js';
-import type { DatabaseConfig, OpenDatabase } from './history-database.js';
-import { replacedBridgesOf } from './replaced-bridges.js';
-import type { DatabaseSettings } from './options.js';
-import { type PendingParts, PendingRemovals } from './pending-removals.js';
-import { collectedTopic, createKeyReader, findSentChange, readCollected } from './queue-messages.js';
-import { findStoredRetention } from '../stored-retention.js';
+} from '../../bridges/api/feature-bridge.ts';
+import { HistoryStreams } from '../embedded/history-streams.ts';
+import { listStoredCounts } from '../embedded/partitions.ts';
+import type { HistoryDefinition } from '../history-definition.ts';
+import { historyTopics } from '../intake/history-topics.ts';
+import { openIntake } from '../intake/open-intake.ts';
+import { TimestampAssigner } from '../intake/own-times.ts';
+import type { RunningStore, StoreContext } from '../running-store.ts';
+import type { Change } from './changes.ts';
+import { forwardEdgeReports, stopEdgeUploads } from './collect-edges.ts';
+import { createDatabaseConnector, type DatabaseConnectorOptions, type LinkRemovals } from './database-connector.ts';
+import { DatabaseStore } from './database-store.ts';
+import { HeldChanges } from './held-changes.ts';
+import type { DatabaseConfig, OpenDatabase } from './history-database.ts';
+import { replacedBridgesOf } from './replaced-bridges.ts';
+import type { DatabaseSettings } from './options.ts';
+import { type PendingParts, PendingRemovals } from './pending-removals.ts';
+import { collectedTopic, createKeyReader, findSentChange, readCollected } from './queue-messages.ts';
+import { findStoredRetention } from '../stored-retention.ts';
 
 const http = { schemes: ['http'], tlsSchemes: ['https'] };
 
@@ -40,19 +40,19 @@ export const databaseTypes = {
   postgresql: {
     schemes: ['postgresql', 'postgres'],
     tlsSchemes: [],
-    load: async (): Promise<OpenDatabase> => (await import('./postgresql.js')).loadPostgresql(),
+    load: async (): Promise<OpenDatabase> => (await import('./postgresql.ts')).loadPostgresql(),
   },
   clickhouse: {
     ...http,
     load: async (): Promise<OpenDatabase> => {
-      const { ClickHouse } = await import('./clickhouse.js');
+      const { ClickHouse } = await import('./clickhouse.ts');
       return (config) => new ClickHouse(config);
     },
   },
   influxdb: {
     ...http,
     load: async (): Promise<OpenDatabase> => {
-      const { InfluxDb } = await import('./influxdb.js');
+      const { InfluxDb } = await import('./influxdb.ts');
       return (config) => new InfluxDb(config);
     },
   },

@@ -1,5 +1,5 @@
-import type { StreamSettings } from '../../../state/streams/api.js';
-import type { NodeStreams } from '../../../state/streams/api/engine.js';
+import type { StreamSettings } from '../../../state/streams/api.ts';
+import type { NodeStreams } from '../../../state/streams/api/engine.ts';
 
 /** Creates a stream with these settings, or updates the existing one. */
 export async function setStream(streams: NodeStreams, name: string, settings: StreamSettings): Promise<void> {

@@ -1,4 +1,4 @@
-import type { StoreQuery } from '../history-store.js';
+import type { StoreQuery } from '../history-store.ts';
 
 /**
  * Consecutive periods of equal length, which one statement can group. The range may cover only part of the first and

@@ -2,10 +2,10 @@
  * Splits the query results of an embedded history into messages of bounded size. The size (weight) of an item is an
  * estimate of its number of values.
  */
-import type { HistoryValue } from '../api.js';
-import type { DeviceSummaries } from '../history-store.js';
-import type { Summary } from '../machine/summary.js';
-import { cutByWeight } from '../machine/cut-by-weight.js';
+import type { HistoryValue } from '../api.ts';
+import type { DeviceSummaries } from '../history-store.ts';
+import type { Summary } from '../machine/summary.ts';
+import { cutByWeight } from '../machine/cut-by-weight.ts';
 
 /** Maximum number of values in one batch. */
 const batchValuesMax = 8192;

@@ -1,18 +1,18 @@
-import { must } from '../../../base/assert.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
+import { must } from '../../../base/assert.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
 
-import { createSharedYield } from '../../../base/time/turns.js';
-import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
-import { smallFileBytes } from '../../../state/streams/api/engine.js';
-import { DeviceSearch } from './device-search.js';
-import { FailureTracker } from './failure-tracker.js';
-import { flushData, flushNames, type FlushParts } from './flush.js';
-import type { LeaderParts } from './leader-parts.js';
-import { Ledger, type Work } from './ledger.js';
-import { DeviceList } from './machine/device-list.js';
-import { FreshData } from './fresh-data.js';
+import { createSharedYield } from '../../../base/time/turns.ts';
+import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.ts';
+import { smallFileBytes } from '../../../state/streams/api/engine.ts';
+import { DeviceSearch } from './device-search.ts';
+import { FailureTracker } from './failure-tracker.ts';
+import { flushData, flushNames, type FlushParts } from './flush.ts';
+import type { LeaderParts } from './leader-parts.ts';
+import { Ledger, type Work } from './ledger.ts';
+import { DeviceList } from './machine/device-list.ts';
+import { FreshData } from './fresh-data.ts';
 import {
   type ByShelf,
   dayOf,
@@ -25,7 +25,7 @@ import {
   noDay,
   type Table,
   tablesToRuns,
-} from './machine/manifest.js';
+} from './machine/manifest.ts';
 import {
   findNeededBytes,
   firstRetainedDay,
@@ -33,14 +33,14 @@ import {
   type Job,
   type HistoryRetention,
   planJob,
-} from './machine/plan-job.js';
-import { PageStore } from './page-store.js';
-import { checkGoneDays, DeviceRewriter, devicesOfRewrite, type Rewrite } from './rewrite-device.js';
-import { HeadroomGuard } from './headroom-guard.js';
-import { RunCursor, wholeRun } from './run-cursor.js';
-import { type JobParts, runJob } from './run-job.js';
-import { StoreView } from './store-view.js';
-import { measureWrites, type WriterParts } from './table-writer.js';
+} from './machine/plan-job.ts';
+import { PageStore } from './page-store.ts';
+import { checkGoneDays, DeviceRewriter, devicesOfRewrite, type Rewrite } from './rewrite-device.ts';
+import { HeadroomGuard } from './headroom-guard.ts';
+import { RunCursor, wholeRun } from './run-cursor.ts';
+import { type JobParts, runJob } from './run-job.ts';
+import { StoreView } from './store-view.ts';
+import { measureWrites, type WriterParts } from './table-writer.ts';
 
 /** Time slice of compaction. Longer than that of queries, because compaction must keep up on a busy node. */
 const sliceMs = 4;

@@ -1,11 +1,11 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import { FailureTracker } from './failure-tracker.js';
-import type { LeaderParts } from './leader-parts.js';
-import type { DeviceList } from './machine/device-list.js';
-import { firstRetainedDay } from './machine/plan-job.js';
-import { wholeRun } from './run-cursor.js';
-import type { StoreView } from './store-view.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { FailureTracker } from './failure-tracker.ts';
+import type { LeaderParts } from './leader-parts.ts';
+import type { DeviceList } from './machine/device-list.ts';
+import { firstRetainedDay } from './machine/plan-job.ts';
+import { wholeRun } from './run-cursor.ts';
+import type { StoreView } from './store-view.ts';
 
 export interface SearchParts extends LeaderParts {
   readonly devices: DeviceList;

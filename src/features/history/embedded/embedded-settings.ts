@@ -1,16 +1,16 @@
-import { tenantHistoriesMax } from '../../../cluster/access/tenant.js';
-import { cautiousMs } from '../../../base/time/cautious-time.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import type { StreamSource } from '../../../state/streams/api.js';
-import type { HistoryDefinition } from '../history-definition.js';
-import type { HistoryIntake } from '../intake/history-intake.js';
-import { historyTopics } from '../intake/history-topics.js';
-import { openIntake } from '../intake/open-intake.js';
-import type { LeaderParts } from './leader-parts.js';
-import { dayOf } from './machine/manifest.js';
-import { firstRetainedDay } from './machine/plan-job.js';
-import { findStoreSizes, type StoreSizes } from './store-sizes.js';
-import { findStoredRetention } from '../stored-retention.js';
+import { tenantHistoriesMax } from '../../../cluster/access/tenant.ts';
+import { cautiousMs } from '../../../base/time/cautious-time.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { StreamSource } from '../../../state/streams/api.ts';
+import type { HistoryDefinition } from '../history-definition.ts';
+import type { HistoryIntake } from '../intake/history-intake.ts';
+import { historyTopics } from '../intake/history-topics.ts';
+import { openIntake } from '../intake/open-intake.ts';
+import type { LeaderParts } from './leader-parts.ts';
+import { dayOf } from './machine/manifest.ts';
+import { firstRetainedDay } from './machine/plan-job.ts';
+import { findStoreSizes, type StoreSizes } from './store-sizes.ts';
+import { findStoredRetention } from '../stored-retention.ts';
 
 /**
  * What an embedded history (one that is stored on the nodes) records, and for how long. Its inbox is the stream that

@@ -1,14 +1,14 @@
-import { retriedByCaller } from '../../../cluster/rpc/machine/retry-policy.js';
-import type { ServiceClient, CallOptions } from '../../../cluster/rpc/service-types.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
-import { isFailover } from '../../../base/failures.js';
-import type { Logger } from '../../../base/logger.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import { isAtLimit } from '../../../state/streams/api/engine.js';
-import type { HistoryEntry, HistoryPoint } from '../api.js';
+import { retriedByCaller } from '../../../cluster/rpc/machine/retry-policy.ts';
+import type { ServiceClient, CallOptions } from '../../../cluster/rpc/service-types.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
+import { isFailover } from '../../../base/failures.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import { isAtLimit } from '../../../state/streams/api/engine.ts';
+import type { HistoryEntry, HistoryPoint } from '../api.ts';
 import type {
   DeviceRange,
   DeviceSummaries,
@@ -18,13 +18,13 @@ import type {
   StoreQuery,
   StoreRange,
   StoreSelection,
-} from '../history-store.js';
-import { toDeviceRecords } from '../intake/written-points.js';
-import { type HistoryStreams, internalTopics } from './history-streams.js';
-import type { leaderContract } from './leader-contract.js';
-import type { LeaderSupervisor } from './leader-supervisor.js';
-import { isLessComplete, type HistoryLeader } from './history-leader.js';
-import type { Rewrite } from './rewrite-device.js';
+} from '../history-store.ts';
+import { toDeviceRecords } from '../intake/written-points.ts';
+import { type HistoryStreams, internalTopics } from './history-streams.ts';
+import type { leaderContract } from './leader-contract.ts';
+import type { LeaderSupervisor } from './leader-supervisor.ts';
+import { isLessComplete, type HistoryLeader } from './history-leader.ts';
+import type { Rewrite } from './rewrite-device.ts';
 
 export interface EmbeddedParts {
   readonly self: string;

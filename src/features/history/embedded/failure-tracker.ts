@@ -1,7 +1,7 @@
-import { errorText, readField } from '../../../base/errors.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
-import { historyStreamKinds } from './history-streams.js';
-import type { LeaderParts } from './leader-parts.js';
+import { errorText, readField } from '../../../base/errors.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
+import { historyStreamKinds } from './history-streams.ts';
+import type { LeaderParts } from './leader-parts.ts';
 
 const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
 /**

@@ -4,12 +4,12 @@
  * connects and alarms) are written by day and device. Entries are written a second time as the `timeline`, by time
  * alone, for queries over many devices.
  */
-import { finishWithPauses } from '../../../base/time/slices.js';
-import { type DeviceList, sortNames } from './machine/device-list.js';
-import type { FreshData } from './fresh-data.js';
-import type { BlockKey, Space, Table } from './machine/manifest.js';
-import { cutRows, entriesShape, readingsShape, type Shape } from './shapes.js';
-import { TableWriter, type WriterParts } from './table-writer.js';
+import { finishWithPauses } from '../../../base/time/slices.ts';
+import { type DeviceList, sortNames } from './machine/device-list.ts';
+import type { FreshData } from './fresh-data.ts';
+import type { BlockKey, Space, Table } from './machine/manifest.ts';
+import { cutRows, entriesShape, readingsShape, type Shape } from './shapes.ts';
+import { TableWriter, type WriterParts } from './table-writer.ts';
 
 export interface FlushParts extends WriterParts {
   /** The number of this flush. Tables with a higher rank have newer data. */

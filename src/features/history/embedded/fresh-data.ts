@@ -1,8 +1,8 @@
-import { ColumnsBuilder } from '../blocks/columns.js';
-import type { HistoryEntry, HistoryPoint } from '../api.js';
-import { dayOf, type HistoryGap, joinGaps } from './machine/manifest.js';
-import { weighEntry } from './shapes.js';
-import { inboxBytesPerBufferByte } from './store-sizes.js';
+import { ColumnsBuilder } from '../blocks/columns.ts';
+import type { HistoryEntry, HistoryPoint } from '../api.ts';
+import { dayOf, type HistoryGap, joinGaps } from './machine/manifest.ts';
+import { weighEntry } from './shapes.ts';
+import { inboxBytesPerBufferByte } from './store-sizes.ts';
 
 /** The unflushed data of one day. */
 export interface FreshDay {

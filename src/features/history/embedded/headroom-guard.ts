@@ -1,9 +1,9 @@
-import { ClusterError } from '../../../base/errors.js';
-import { Pending } from '../../../base/pending.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { LeaderParts } from './leader-parts.js';
-import { describeShortage, findFullestDisk, type FillLevel, type FullestDisk } from './machine/disk-headroom.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { Pending } from '../../../base/pending.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { LeaderParts } from './leader-parts.ts';
+import { describeShortage, findFullestDisk, type FillLevel, type FullestDisk } from './machine/disk-headroom.ts';
 
 /** Disk space reserved for one job. */
 export interface HeadroomClaim {

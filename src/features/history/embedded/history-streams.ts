@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { partitionName } from '../../../base/partition.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import type { EventStream, StreamSettings, StreamSource } from '../../../state/streams/api.js';
-import { smallFileBytes, type NodeStreams } from '../../../state/streams/api/engine.js';
-import { shelves, type StreamEnds } from './machine/manifest.js';
-import { deviceKey, type HistoryPartition } from './partitions.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { partitionName } from '../../../base/partition.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { EventStream, StreamSettings, StreamSource } from '../../../state/streams/api.ts';
+import { smallFileBytes, type NodeStreams } from '../../../state/streams/api/engine.ts';
+import { shelves, type StreamEnds } from './machine/manifest.ts';
+import { deviceKey, type HistoryPartition } from './partitions.ts';
 
 /**
  * The five streams of an embedded history, which is stored like an LSM tree:

@@ -1,9 +1,9 @@
-import { countSteps, finishWithPauses } from '../../../base/time/slices.js';
-import type { Column } from '../blocks/columns.js';
-import { columnsPerSlice, decodeHours, encodeHours, mergeHours, shortenHours } from '../blocks/hour-block.js';
-import { hourMs } from '../machine/periods.js';
-import type { Summary } from '../machine/summary.js';
-import { blockBytesMax } from './machine/pages.js';
+import { countSteps, finishWithPauses } from '../../../base/time/slices.ts';
+import type { Column } from '../blocks/columns.ts';
+import { columnsPerSlice, decodeHours, encodeHours, mergeHours, shortenHours } from '../blocks/hour-block.ts';
+import { hourMs } from '../machine/periods.ts';
+import type { Summary } from '../machine/summary.ts';
+import { blockBytesMax } from './machine/pages.ts';
 
 /** Number of blocks after which they are merged, so that a day with many chunks takes little memory. */
 const unmergedBlocksMax = 16;

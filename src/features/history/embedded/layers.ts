@@ -3,11 +3,11 @@
  * tree, that data is spread over *layers*: one per run (a sorted list of tables on disk), and one per buffer in memory.
  * A `Shape` supplies the operations for one type of row.
  */
-import type { HistoryEntry } from '../api.js';
-import type { BlockKey, Table } from './machine/manifest.js';
-import type { Block } from './machine/pages.js';
-import { blockWeightMax, cutRows, type Shape } from './shapes.js';
-import type { RunCursor } from './run-cursor.js';
+import type { HistoryEntry } from '../api.ts';
+import type { BlockKey, Table } from './machine/manifest.ts';
+import type { Block } from './machine/pages.ts';
+import { blockWeightMax, cutRows, type Shape } from './shapes.ts';
+import type { RunCursor } from './run-cursor.ts';
 
 /** A chunk of the rows of a layer. Later chunks of the layer have later times. */
 export interface LayerChunk<Row> {

@@ -1,18 +1,18 @@
-import { call, defineService, stream } from '../../../cluster/rpc/contract.js';
-import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
-import { onAbort } from '../../../base/abort-listener.js';
-import { CancelSource, type CancelToken } from '../../../base/cancel.js';
-import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
-import type { HistoryEntry, HistoryPoint } from '../api.js';
+import { call, defineService, stream } from '../../../cluster/rpc/contract.ts';
+import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.ts';
+import { onAbort } from '../../../base/abort-listener.ts';
+import { CancelSource, type CancelToken } from '../../../base/cancel.ts';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.ts';
+import type { HistoryEntry, HistoryPoint } from '../api.ts';
 import type {
   DeviceSummaries,
   StoreCompleteness,
   StoreEntryQuery,
   StoreQuery,
   StoreSelection,
-} from '../history-store.js';
-import type { LeaderSupervisor } from './leader-supervisor.js';
-import type { Rewrite } from './rewrite-device.js';
+} from '../history-store.ts';
+import type { LeaderSupervisor } from './leader-supervisor.ts';
+import type { Rewrite } from './rewrite-device.ts';
 
 /** The input of a query, with the completeness that `catchUp` promised for it. */
 type Promised<Input> = Input & { readonly promised: StoreCompleteness | undefined };

@@ -1,16 +1,16 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import type { Logger } from '../../../base/logger.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import type { Absence } from '../../../host/data-owners.js';
-import type { RecordedEvent, EventRows } from '../intake/history-intake.js';
-import type { TimestampAssigner } from '../intake/own-times.js';
-import type { HistoryStreams } from './history-streams.js';
-import type { NodeHeadroom } from './machine/disk-headroom.js';
-import type { HistoryRetention } from './machine/plan-job.js';
-import type { Rewrite } from './rewrite-device.js';
-import type { StoreMetrics } from './store-metrics.js';
-import type { StoreSizes } from './store-sizes.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import type { Absence } from '../../../host/data-owners.ts';
+import type { RecordedEvent, EventRows } from '../intake/history-intake.ts';
+import type { TimestampAssigner } from '../intake/own-times.ts';
+import type { HistoryStreams } from './history-streams.ts';
+import type { NodeHeadroom } from './machine/disk-headroom.ts';
+import type { HistoryRetention } from './machine/plan-job.ts';
+import type { Rewrite } from './rewrite-device.ts';
+import type { StoreMetrics } from './store-metrics.ts';
+import type { StoreSizes } from './store-sizes.ts';
 
 /** Another partition of the same history, as a leader needs it for moving a device. */
 export interface OtherPartition {

@@ -1,10 +1,10 @@
-import { CancelSource } from '../../../base/cancel.js';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
-import { waitFor, waitUntil } from '../../../base/time/waiting.js';
-import type { LeaderParts } from './leader-parts.js';
-import { HistoryLeader } from './history-leader.js';
+import { CancelSource } from '../../../base/cancel.ts';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
+import { waitFor, waitUntil } from '../../../base/time/waiting.ts';
+import type { LeaderParts } from './leader-parts.ts';
+import { HistoryLeader } from './history-leader.ts';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 5000 };
 /** Number of failed attempts before a warning is raised. The first ones usually just wait for a stream's new leader. */

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import type { StreamGap } from '../../../state/streams/api.js';
-import { createFiller, type HistoryStreams, internalTopics } from './history-streams.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import type { StreamGap } from '../../../state/streams/api.ts';
+import { createFiller, type HistoryStreams, internalTopics } from './history-streams.ts';
 import {
   applyChange,
   type ByShelf,
@@ -15,8 +15,8 @@ import {
   readManifest,
   type Shelf,
   shelves,
-} from './machine/manifest.js';
-import { endOffset } from './machine/plan-job.js';
+} from './machine/manifest.ts';
+import { endOffset } from './machine/plan-job.ts';
 
 /** A running flush, job or rewrite. No page that it has written is deleted while it runs. */
 export interface Work {

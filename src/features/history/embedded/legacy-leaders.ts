@@ -2,9 +2,9 @@
  * Compatibility with nodes of release 98126cf8. They can lead an embedded history, but cannot apply corrections
  * (`rewrite`), or read the newer encodings of hourly summaries.
  */
-import type { FeatureHost } from '../../../host/feature.js';
-import { leaderContract } from './leader-contract.js';
-import { dayMs } from './machine/manifest.js';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { leaderContract } from './leader-contract.ts';
+import { dayMs } from './machine/manifest.ts';
 
 /** Tracks the nodes of release 98126cf8 that have a history. */
 export interface OlderNodes {

@@ -1,12 +1,12 @@
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { within } from '../../../base/time/waiting.js';
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import type { Chunk, ChunkSource } from '../../../state/streams/api/engine.js';
-import type { HistoryStreams } from './history-streams.js';
-import { gapOfDays, type HistoryGap, type Manifest, type Shelf, type Table } from './machine/manifest.js';
-import { type Block, indexToRefs, type PageRef, pageToBlocks } from './machine/pages.js';
-import { RecordCache } from './machine/record-cache.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { within } from '../../../base/time/waiting.ts';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
+import type { Chunk, ChunkSource } from '../../../state/streams/api/engine.ts';
+import type { HistoryStreams } from './history-streams.ts';
+import { gapOfDays, type HistoryGap, type Manifest, type Shelf, type Table } from './machine/manifest.ts';
+import { type Block, indexToRefs, type PageRef, pageToBlocks } from './machine/pages.ts';
+import { RecordCache } from './machine/record-cache.ts';
 
 export interface PageStoreParts {
   readonly streams: HistoryStreams;

@@ -1,6 +1,6 @@
-import { must } from '../../../base/assert.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import type { HistoryEntry, HistoryPoint } from '../api.js';
+import { must } from '../../../base/assert.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { HistoryEntry, HistoryPoint } from '../api.ts';
 import type {
   DeviceRange,
   DeviceSummaries,
@@ -10,10 +10,10 @@ import type {
   StoreQuery,
   StoreRange,
   StoreSelection,
-} from '../history-store.js';
-import { mergeBatches } from './merge-batches.js';
-import type { EmbeddedStore } from './embedded-store.js';
-import { compareEntries } from './shapes.js';
+} from '../history-store.ts';
+import { mergeBatches } from './merge-batches.ts';
+import type { EmbeddedStore } from './embedded-store.ts';
+import { compareEntries } from './shapes.ts';
 
 /**
  * Routes requests to the partitions of an embedded history, and merges their results. Each partition has some of the

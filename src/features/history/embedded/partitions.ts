@@ -2,12 +2,12 @@
  * Maps devices to the partitions of an embedded history, and finds the number of partitions of a stored one (decision
  * 127).
  */
-import { ClusterError } from '../../../base/errors.js';
-import { findTopicPartition } from '../../../base/partition.js';
-import { busRootOf, toOwnName } from '../../../base/tenant-names.js';
-import { topicSegment } from '../../../base/topic.js';
-import type { NodeStreams } from '../../../state/streams/api/engine.js';
-import { nameToRef } from '../../devices/api/device-names.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTopicPartition } from '../../../base/partition.ts';
+import { busRootOf, toOwnName } from '../../../base/tenant-names.ts';
+import { topicSegment } from '../../../base/topic.ts';
+import type { NodeStreams } from '../../../state/streams/api/engine.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
 
 /** Identifies one of the partitions of a history. */
 export interface HistoryPartition {

@@ -1,11 +1,11 @@
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
-import { within } from '../../../base/time/waiting.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
-import type { HistoryStreams } from './history-streams.js';
-import type { leaderContract } from './leader-contract.js';
-import type { NodeHeadroom } from './machine/disk-headroom.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.ts';
+import { within } from '../../../base/time/waiting.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.ts';
+import type { HistoryStreams } from './history-streams.ts';
+import type { leaderContract } from './leader-contract.ts';
+import type { NodeHeadroom } from './machine/disk-headroom.ts';
 
 const responseTimeoutMs = 2000;
 

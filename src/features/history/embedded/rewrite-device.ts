@@ -6,24 +6,24 @@
  * hourly summaries. A *space* is the kind of data in a table. A *rank* numbers the flushes, so a higher one means newer
  * data. A day is *gone* once its raw readings may have been deleted.
  */
-import { timeToText } from '../../../base/date-text.js';
-import { ClusterError } from '../../../base/errors.js';
-import { finishWithPauses } from '../../../base/time/slices.js';
-import type { HistoryEntry } from '../api.js';
-import { type Column, isSelected } from '../blocks/columns.js';
-import { decodeHours, mergeHours } from '../blocks/hour-block.js';
-import type { DeviceRange } from '../history-store.js';
-import type { Summary } from '../machine/summary.js';
-import { HourBuilder } from './hour-builder.js';
-import { resizeChunks, type Layer, mergeLayers } from './layers.js';
-import { dayMs, type Manifest, noDay, type Shelf, type Space, type Table } from './machine/manifest.js';
-import { firstRetainedDay, rewrittenRank } from './machine/plan-job.js';
-import { type RunCursor, wholeRun } from './run-cursor.js';
-import type { JobParts } from './run-job.js';
-import { entriesShape, readingsShape } from './shapes.js';
-import { listDays } from './store-reader.js';
-import type { StoreView } from './store-view.js';
-import { TableWriter } from './table-writer.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { finishWithPauses } from '../../../base/time/slices.ts';
+import type { HistoryEntry } from '../api.ts';
+import { type Column, isSelected } from '../blocks/columns.ts';
+import { decodeHours, mergeHours } from '../blocks/hour-block.ts';
+import type { DeviceRange } from '../history-store.ts';
+import type { Summary } from '../machine/summary.ts';
+import { HourBuilder } from './hour-builder.ts';
+import { resizeChunks, type Layer, mergeLayers } from './layers.ts';
+import { dayMs, type Manifest, noDay, type Shelf, type Space, type Table } from './machine/manifest.ts';
+import { firstRetainedDay, rewrittenRank } from './machine/plan-job.ts';
+import { type RunCursor, wholeRun } from './run-cursor.ts';
+import type { JobParts } from './run-job.ts';
+import { entriesShape, readingsShape } from './shapes.ts';
+import { listDays } from './store-reader.ts';
+import type { StoreView } from './store-view.ts';
+import { TableWriter } from './table-writer.ts';
 
 /** A correction of a device's data: the deletion of a range, or a move from another device. */
 export interface Rewrite {

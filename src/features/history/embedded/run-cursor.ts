@@ -1,6 +1,6 @@
-import { type BlockKey, compareKeys, type Table } from './machine/manifest.js';
-import { type Block, findFirst, findKey, type PageRef } from './machine/pages.js';
-import type { PageStore } from './page-store.js';
+import { type BlockKey, compareKeys, type Table } from './machine/manifest.ts';
+import { type Block, findFirst, findKey, type PageRef } from './machine/pages.ts';
+import type { PageStore } from './page-store.ts';
 
 /** The part of a run that a reader needs. Pages outside it are not read. */
 export interface RunRange {

@@ -1,24 +1,24 @@
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { must } from '../../../base/assert.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import { healthOf } from '../../../host/node-health.js';
-import { type Absence, dataOwnersOf } from '../../../host/data-owners.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { lagsOf } from '../../../host/lags.js';
-import { findLogLag } from '../../../state/streams/api/engine.js';
-import { streams as streamsFeature } from '../../../state/streams/feature.js';
-import type { EmbeddedSettings } from './embedded-settings.js';
-import { EmbeddedStore } from './embedded-store.js';
-import { HistoryStreams } from './history-streams.js';
-import { leaderContract, leaderHandlers } from './leader-contract.js';
-import type { LeaderParts } from './leader-parts.js';
-import { LeaderSupervisor } from './leader-supervisor.js';
-import type { HistoryPartition } from './partitions.js';
-import { readHeadrooms } from './read-headrooms.js';
-import { createStoreMetrics } from './store-metrics.js';
-import { findStoreSizes, fitToInbox, toPartitionSizes } from './store-sizes.js';
-import { watchInbox } from './watch-inbox.js';
-import { watchOlderNodes } from './legacy-leaders.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { must } from '../../../base/assert.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import { healthOf } from '../../../host/node-health.ts';
+import { type Absence, dataOwnersOf } from '../../../host/data-owners.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { lagsOf } from '../../../host/lags.ts';
+import { findLogLag } from '../../../state/streams/api/engine.ts';
+import { streams as streamsFeature } from '../../../state/streams/feature.ts';
+import type { EmbeddedSettings } from './embedded-settings.ts';
+import { EmbeddedStore } from './embedded-store.ts';
+import { HistoryStreams } from './history-streams.ts';
+import { leaderContract, leaderHandlers } from './leader-contract.ts';
+import type { LeaderParts } from './leader-parts.ts';
+import { LeaderSupervisor } from './leader-supervisor.ts';
+import type { HistoryPartition } from './partitions.ts';
+import { readHeadrooms } from './read-headrooms.ts';
+import { createStoreMetrics } from './store-metrics.ts';
+import { findStoreSizes, fitToInbox, toPartitionSizes } from './store-sizes.ts';
+import { watchInbox } from './watch-inbox.ts';
+import { watchOlderNodes } from './legacy-leaders.ts';
 
 /** An embedded history, or one partition of it, that is running on this node. */
 export interface RunningEmbeddedStore {

@@ -7,9 +7,9 @@
  * hourly summaries to `hours`. Readings are *late* if their day was settled already. An *erasure* moves all tables, so
  * that no file retains data of removed devices.
  */
-import { must } from '../../../base/assert.js';
-import { resizeChunks, findBlock, type Layer, mergeLayers } from './layers.js';
-import { HourBuilder } from './hour-builder.js';
+import { must } from '../../../base/assert.ts';
+import { resizeChunks, findBlock, type Layer, mergeLayers } from './layers.ts';
+import { HourBuilder } from './hour-builder.ts';
 import {
   type BlockKey,
   type ByShelf,
@@ -23,15 +23,15 @@ import {
   type Table,
   type TableLabel,
   tablesToRuns,
-} from './machine/manifest.js';
-import { firstRetainedDay, type Job, type HistoryRetention } from './machine/plan-job.js';
-import { entriesShape, readingsShape, type Shape } from './shapes.js';
-import { RunCursor, wholeRun } from './run-cursor.js';
-import type { StoreView } from './store-view.js';
-import { TableWriter, type WriterParts } from './table-writer.js';
-import type { Column } from '../blocks/columns.js';
-import { encodeCompleteHours, hasAllReadings } from '../blocks/hour-block.js';
-import { encodeReference } from '../blocks/reading-block.js';
+} from './machine/manifest.ts';
+import { firstRetainedDay, type Job, type HistoryRetention } from './machine/plan-job.ts';
+import { entriesShape, readingsShape, type Shape } from './shapes.ts';
+import { RunCursor, wholeRun } from './run-cursor.ts';
+import type { StoreView } from './store-view.ts';
+import { TableWriter, type WriterParts } from './table-writer.ts';
+import type { Column } from '../blocks/columns.ts';
+import { encodeCompleteHours, hasAllReadings } from '../blocks/hour-block.ts';
+import { encodeReference } from '../blocks/reading-block.ts';
 
 export interface JobParts extends WriterParts, HistoryRetention {
   /** A view without the in-memory buffers, because a job only applies committed removals. */

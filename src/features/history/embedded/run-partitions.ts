@@ -1,14 +1,14 @@
-import { ClusterError } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { streams } from '../../../state/streams/feature.js';
-import type { HistoryStore } from '../history-store.js';
-import type { RunningStore } from '../running-store.js';
-import type { EmbeddedSettings } from './embedded-settings.js';
-import { PartitionedStore } from './partitioned-store.js';
-import { checkPartitionCount, findDevicePartition } from './partitions.js';
-import { runEmbeddedStore, type RunningEmbeddedStore } from './run-embedded-store.js';
-import { createStoreMetrics, shareMetrics } from './store-metrics.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { streams } from '../../../state/streams/feature.ts';
+import type { HistoryStore } from '../history-store.ts';
+import type { RunningStore } from '../running-store.ts';
+import type { EmbeddedSettings } from './embedded-settings.ts';
+import { PartitionedStore } from './partitioned-store.ts';
+import { checkPartitionCount, findDevicePartition } from './partitions.ts';
+import { runEmbeddedStore, type RunningEmbeddedStore } from './run-embedded-store.ts';
+import { createStoreMetrics, shareMetrics } from './store-metrics.ts';
 
 /** An embedded history with all its partitions. */
 export interface RunningPartitions extends RunningStore {

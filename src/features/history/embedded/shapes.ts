@@ -3,10 +3,10 @@
  * (values of device properties) and entries (events, commands, connects and alarms). A block is the unit in which rows
  * are encoded and stored.
  */
-import { type Column, mergeColumns, sliceColumns } from '../blocks/columns.js';
-import { decodeEntries, encodeEntries } from '../blocks/entry-block.js';
-import { decodeReadings, encodeReadings } from '../blocks/reading-block.js';
-import type { HistoryEntry } from '../api.js';
+import { type Column, mergeColumns, sliceColumns } from '../blocks/columns.ts';
+import { decodeEntries, encodeEntries } from '../blocks/entry-block.ts';
+import { decodeReadings, encodeReadings } from '../blocks/reading-block.ts';
+import type { HistoryEntry } from '../api.ts';
 
 /** Operations on lists of one type of row. The data in a list is sorted by time, and a list without data is empty. */
 export interface Shape<Row> {

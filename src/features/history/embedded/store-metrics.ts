@@ -1,5 +1,5 @@
-import type { Counter, Gauge, Metrics } from '../../../io/metrics/api.js';
-import { historyMetrics } from '../history-metrics.js';
+import type { Counter, Gauge, Metrics } from '../../../io/metrics/api.ts';
+import { historyMetrics } from '../history-metrics.ts';
 
 /** The metrics of a history's leader. The gauges are 0 on other nodes. */
 export interface StoreMetrics {

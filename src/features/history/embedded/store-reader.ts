@@ -1,20 +1,20 @@
-import { must } from '../../../base/assert.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import type { HistoryEntry, HistoryPoint } from '../api.js';
-import { type Column, columnsToPoints, selectColumns } from '../blocks/columns.js';
-import { hoursSuffice } from '../blocks/device-summarizer.js';
-import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreRange, StoreSelection } from '../history-store.js';
-import { checkMeters, checkScanCost } from '../machine/query-cost.js';
-import { toBatches, toSummaryBatches } from './batches.js';
-import { type Layer, mergeLayers, rowsToLayer } from './layers.js';
-import { HourBuilder } from './hour-builder.js';
-import { type BlockKey, compareKeys, dayMs, dayOf, type Space, type Table } from './machine/manifest.js';
-import { findFirst, type PageRef } from './machine/pages.js';
-import { firstRetainedDay, type HistoryRetention } from './machine/plan-job.js';
-import { entriesShape, readingsShape } from './shapes.js';
-import { SummaryGroup } from './summary-group.js';
-import type { RunCursor, RunRange } from './run-cursor.js';
-import type { StoreView } from './store-view.js';
+import { must } from '../../../base/assert.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { HistoryEntry, HistoryPoint } from '../api.ts';
+import { type Column, columnsToPoints, selectColumns } from '../blocks/columns.ts';
+import { hoursSuffice } from '../blocks/device-summarizer.ts';
+import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreRange, StoreSelection } from '../history-store.ts';
+import { checkMeters, checkScanCost } from '../machine/query-cost.ts';
+import { toBatches, toSummaryBatches } from './batches.ts';
+import { type Layer, mergeLayers, rowsToLayer } from './layers.ts';
+import { HourBuilder } from './hour-builder.ts';
+import { type BlockKey, compareKeys, dayMs, dayOf, type Space, type Table } from './machine/manifest.ts';
+import { findFirst, type PageRef } from './machine/pages.ts';
+import { firstRetainedDay, type HistoryRetention } from './machine/plan-job.ts';
+import { entriesShape, readingsShape } from './shapes.ts';
+import { SummaryGroup } from './summary-group.ts';
+import type { RunCursor, RunRange } from './run-cursor.ts';
+import type { StoreView } from './store-view.ts';
 
 export interface ReaderParts extends HistoryRetention {
   /**

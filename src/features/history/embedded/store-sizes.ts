@@ -1,4 +1,4 @@
-import { shareOfHeap } from '../../../base/heap-table.js';
+import { shareOfHeap } from '../../../base/heap-table.ts';
 
 /**
  * The size limits of an embedded history. Its leader reads reports from a stream (the inbox) into a buffer, and flushes

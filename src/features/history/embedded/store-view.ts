@@ -1,14 +1,14 @@
-import type { Column } from '../blocks/columns.js';
-import { decodeEntries } from '../blocks/entry-block.js';
-import { completeHoursToColumns, hasAllReadings } from '../blocks/hour-block.js';
-import { decodeReadings, isReference } from '../blocks/reading-block.js';
-import type { HistoryEntry } from '../api.js';
-import { dropRemoved, findBlock, findLayers, type Layer, type RemovalRankOf } from './layers.js';
-import type { FreshData } from './fresh-data.js';
-import { type BlockKey, type Manifest, type Shelf, type Space, type Table, tablesToRuns } from './machine/manifest.js';
-import type { Block } from './machine/pages.js';
-import type { PageStore } from './page-store.js';
-import { RunCursor, type RunRange, wholeRun } from './run-cursor.js';
+import type { Column } from '../blocks/columns.ts';
+import { decodeEntries } from '../blocks/entry-block.ts';
+import { completeHoursToColumns, hasAllReadings } from '../blocks/hour-block.ts';
+import { decodeReadings, isReference } from '../blocks/reading-block.ts';
+import type { HistoryEntry } from '../api.ts';
+import { dropRemoved, findBlock, findLayers, type Layer, type RemovalRankOf } from './layers.ts';
+import type { FreshData } from './fresh-data.ts';
+import { type BlockKey, type Manifest, type Shelf, type Space, type Table, tablesToRuns } from './machine/manifest.ts';
+import type { Block } from './machine/pages.ts';
+import type { PageStore } from './page-store.ts';
+import { RunCursor, type RunRange, wholeRun } from './run-cursor.ts';
 
 /** Lookup structures derived from a manifest, which all views of it share. */
 interface ManifestIndex {

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { DeviceSummarizer } from '../blocks/device-summarizer.js';
-import type { DeviceSummaries, StoreQuery } from '../history-store.js';
-import { checkMeters, historyLimits } from '../machine/query-cost.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { DeviceSummarizer } from '../blocks/device-summarizer.ts';
+import type { DeviceSummaries, StoreQuery } from '../history-store.ts';
+import { checkMeters, historyLimits } from '../machine/query-cost.ts';
 
 /**
  * Number of buffered summaries at which they are passed on, about a megabyte. Every minor garbage collection copies

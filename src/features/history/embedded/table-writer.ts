@@ -1,9 +1,9 @@
-import { must } from '../../../base/assert.js';
-import { type BlockKey, type HistoryGap, type Shelf, type Table, type TableLabel } from './machine/manifest.js';
-import { type Block, blockBytesMax, blocksToPage, type PageRef, refsToIndex } from './machine/pages.js';
-import { endsTable } from './machine/plan-job.js';
-import type { Shape } from './shapes.js';
-import type { StoreSizes } from './store-sizes.js';
+import { must } from '../../../base/assert.ts';
+import { type BlockKey, type HistoryGap, type Shelf, type Table, type TableLabel } from './machine/manifest.ts';
+import { type Block, blockBytesMax, blocksToPage, type PageRef, refsToIndex } from './machine/pages.ts';
+import { endsTable } from './machine/plan-job.ts';
+import type { Shape } from './shapes.ts';
+import type { StoreSizes } from './store-sizes.ts';
 
 /** Dependencies through which flushes and jobs write pages. */
 export interface WriterParts {

@@ -1,7 +1,7 @@
-import type { CancelTimer, Clock } from '../../../base/clock.js';
-import { onGrid } from '../../../base/time/grid.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import type { HistoryStreams } from './history-streams.js';
+import type { CancelTimer, Clock } from '../../../base/clock.ts';
+import { onGrid } from '../../../base/time/grid.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import type { HistoryStreams } from './history-streams.ts';
 
 const periodMs = 5000;
 /** Fill level of the inbox that raises the warning. A leader that keeps up has at most half of the inbox unflushed. */

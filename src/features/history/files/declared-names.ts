@@ -1,8 +1,8 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { keyToPath } from '../../../base/value-paths.js';
-import { type DeclaredProperty, findDeclaredProperty } from '../../devices/api/declared-property.js';
-import type { ProductModel } from '../../devices/api/product.js';
-import { readingLimits } from '../intake/reading-limits.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { keyToPath } from '../../../base/value-paths.ts';
+import { type DeclaredProperty, findDeclaredProperty } from '../../devices/api/declared-property.ts';
+import type { ProductModel } from '../../devices/api/product.ts';
+import { readingLimits } from '../intake/reading-limits.ts';
 
 /** Maximum number of names that are cached for each product. */
 const cachedNamesMax = 20_000;

@@ -2,9 +2,9 @@
  * Decides what each column of a file means for `scalebus readings import`, which is called the column's role. A file is
  * either long, with a `property` column and one value per row, or wide, with one column for each property.
  */
-import { ClusterError } from '../../../base/errors.js';
-import type { FileOptions } from './file-options.js';
-import { findTimeColumns, isTimeTitle, type TableHead, toKey } from './time-columns.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { FileOptions } from './file-options.ts';
+import { findTimeColumns, isTimeTitle, type TableHead, toKey } from './time-columns.ts';
 
 /** Roles of the columns that hold the value, in a file with a `property` column. */
 export const valueRoles = ['value', 'number', 'text', 'boolean', 'long', 'unsignedlong'] as const;

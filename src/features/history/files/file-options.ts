@@ -1,6 +1,6 @@
-import type { DateOrder } from '../../../config/table-dates.js';
-import type { ProductModel } from '../../devices/api/product.js';
-import type { RepeatedHour } from './repeated-hours.js';
+import type { DateOrder } from '../../../config/table-dates.ts';
+import type { ProductModel } from '../../devices/api/product.ts';
+import type { RepeatedHour } from './repeated-hours.ts';
 
 /** The user's options for reading a file with `scalebus readings import`. */
 export interface FileOptions {

@@ -1,7 +1,7 @@
 import type { Options } from 'csv-parse';
 import { parse } from 'csv-parse/sync';
-import { isDateCell } from '../../../config/table-dates.js';
-import type { FileOptions } from './file-options.js';
+import { isDateCell } from '../../../config/table-dates.ts';
+import type { FileOptions } from './file-options.ts';
 import {
   findTimeOfDayInCell,
   isNumericTime,
@@ -9,7 +9,7 @@ import {
   soundsLikeTime,
   type TableHead,
   toKey,
-} from './time-columns.js';
+} from './time-columns.ts';
 
 /** The header of a CSV file. */
 export interface Header extends TableHead {

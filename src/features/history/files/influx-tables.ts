@@ -9,10 +9,10 @@
  * - Version 1 writes `name`, which is the measurement, then `tags` with a cell such as `device=b1,phase=a`, `time`, and
  *   a column for each field. Without `GROUP BY`, tags have columns too, and look like fields. It writes no types.
  */
-import { isFillerRow } from '../../../config/table-text.js';
-import { isInfluxHeader } from './file-columns.js';
-import type { TableItem } from './open-table.js';
-import type { TableHead } from './time-columns.js';
+import { isFillerRow } from '../../../config/table-text.ts';
+import { isInfluxHeader } from './file-columns.ts';
+import type { TableItem } from './open-table.ts';
+import type { TableHead } from './time-columns.ts';
 
 /** A row of a CSV file, with its cells as they were written. */
 export interface CsvRow {

@@ -1,10 +1,10 @@
-import { hashText } from '../../../base/hash.js';
-import { type FileColumn, invalid } from './file-columns.js';
-import { cellToText } from './read-cells.js';
-import { type RepeatedHour, RepeatedHours } from './repeated-hours.js';
-import type { FileOptions } from './file-options.js';
-import { type FileRow, type ReadingsFile, RowReader, type TableLayout, type TableRow } from './row-reader.js';
-import { isTimeTitle } from './time-columns.js';
+import { hashText } from '../../../base/hash.ts';
+import { type FileColumn, invalid } from './file-columns.ts';
+import { cellToText } from './read-cells.ts';
+import { type RepeatedHour, RepeatedHours } from './repeated-hours.ts';
+import type { FileOptions } from './file-options.ts';
+import { type FileRow, type ReadingsFile, RowReader, type TableLayout, type TableRow } from './row-reader.ts';
+import { isTimeTitle } from './time-columns.ts';
 
 /** A pass over a file. One or more `survey` passes detect the formats, and the `last` pass imports the rows. */
 export type Pass = 'survey' | 'last';

@@ -1,12 +1,12 @@
-import { isDateCell } from '../../../config/table-dates.js';
-import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import type { ValueModel } from '../../devices/api/product.js';
-import { unitToText } from '../../devices/api/unit-text.js';
-import type { HistoryValue } from '../api.js';
-import { invalid } from './file-columns.js';
-import { type FileOptions, pairToFlag } from './file-options.js';
-import { unprotectText } from './spreadsheet-text.js';
+import { isDateCell } from '../../../config/table-dates.ts';
+import { type NumberHints, TableNumbers } from '../../../config/table-numbers.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import type { ValueModel } from '../../devices/api/product.ts';
+import { unitToText } from '../../devices/api/unit-text.ts';
+import type { HistoryValue } from '../api.ts';
+import { invalid } from './file-columns.ts';
+import { type FileOptions, pairToFlag } from './file-options.ts';
+import { unprotectText } from './spreadsheet-text.ts';
 
 /** Markers that spreadsheets, databases and data frames write for a missing value. */
 const missingPattern = /^(?:|-|n\/?a|#n\/a|nan|null|\\N)$/i;

@@ -1,14 +1,14 @@
 import { type InfoRecord, Parser } from 'csv-parse';
-import { assert } from '../../../base/assert.js';
-import { checkCells, createTableDecoder, isFillerRow } from '../../../config/table-text.js';
-import { readField } from '../../../base/errors.js';
-import { findColumns, invalid } from './file-columns.js';
-import { countLineEnds, findHeader, type Header, headLines, toSettings } from './find-header.js';
-import { type CsvRow, findInfluxVersion, InfluxTables } from './influx-tables.js';
-import { openTable, type Pass, type TableItem } from './open-table.js';
-import type { FileOptions } from './file-options.js';
-import type { ReadingsFile } from './row-reader.js';
-import { unprotectText } from './spreadsheet-text.js';
+import { assert } from '../../../base/assert.ts';
+import { checkCells, createTableDecoder, isFillerRow } from '../../../config/table-text.ts';
+import { readField } from '../../../base/errors.ts';
+import { findColumns, invalid } from './file-columns.ts';
+import { countLineEnds, findHeader, type Header, headLines, toSettings } from './find-header.ts';
+import { type CsvRow, findInfluxVersion, InfluxTables } from './influx-tables.ts';
+import { openTable, type Pass, type TableItem } from './open-table.ts';
+import type { FileOptions } from './file-options.ts';
+import type { ReadingsFile } from './row-reader.ts';
+import { unprotectText } from './spreadsheet-text.ts';
 
 /** The bytes of a CSV file, which can be read several times. */
 export interface CsvSource {

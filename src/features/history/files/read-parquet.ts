@@ -7,15 +7,15 @@ import {
   parquetSchema,
   type SchemaElement,
 } from 'hyparquet';
-import { timeToText } from '../../../base/date-text.js';
-import { errorText } from '../../../base/errors.js';
-import { bytesToText } from '../../../base/text.js';
-import { findDateMs } from '../query/time-text.js';
-import { findColumns, invalid } from './file-columns.js';
-import { openTable } from './open-table.js';
-import { cellToText } from './read-cells.js';
-import type { FileOptions } from './file-options.js';
-import type { ReadingsFile, TableRow } from './row-reader.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { errorText } from '../../../base/errors.ts';
+import { bytesToText } from '../../../base/text.ts';
+import { findDateMs } from '../query/time-text.ts';
+import { findColumns, invalid } from './file-columns.ts';
+import { openTable } from './open-table.ts';
+import { cellToText } from './read-cells.ts';
+import type { FileOptions } from './file-options.ts';
+import type { ReadingsFile, TableRow } from './row-reader.ts';
 
 /** A Parquet file, and the decompressors for its pages. Snappy is built in. */
 export interface ParquetSource {

@@ -1,21 +1,21 @@
-import type { NumberHints } from '../../../config/table-numbers.js';
-import { checkCells, isTotalCaption } from '../../../config/table-text.js';
-import { errorText, withoutCode } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import { parseJson } from '../../../base/parse-json.js';
-import { checkDeclaredValue, type DeclaredProperty } from '../../devices/api/declared-property.js';
-import { toName } from '../../devices/api/device-names.js';
-import type { HistoryPoint, HistoryValue } from '../api.js';
-import { flattenReadings } from '../intake/flatten-readings.js';
-import { isValue } from '../intake/reading-limits.js';
-import { DeclaredNames, withPrefixes } from './declared-names.js';
-import { type FileColumn, invalid, type Role, valueRoles } from './file-columns.js';
-import type { FileOptions } from './file-options.js';
-import { cellToText, ValueReader } from './read-cells.js';
-import type { RepeatedHour } from './repeated-hours.js';
-import { SourceSeries } from './source-series.js';
-import { unprotectText } from './spreadsheet-text.js';
-import { type RowTime, TimeReader } from './time-reader.js';
+import type { NumberHints } from '../../../config/table-numbers.ts';
+import { checkCells, isTotalCaption } from '../../../config/table-text.ts';
+import { errorText, withoutCode } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import { parseJson } from '../../../base/parse-json.ts';
+import { checkDeclaredValue, type DeclaredProperty } from '../../devices/api/declared-property.ts';
+import { toName } from '../../devices/api/device-names.ts';
+import type { HistoryPoint, HistoryValue } from '../api.ts';
+import { flattenReadings } from '../intake/flatten-readings.ts';
+import { isValue } from '../intake/reading-limits.ts';
+import { DeclaredNames, withPrefixes } from './declared-names.ts';
+import { type FileColumn, invalid, type Role, valueRoles } from './file-columns.ts';
+import type { FileOptions } from './file-options.ts';
+import { cellToText, ValueReader } from './read-cells.ts';
+import type { RepeatedHour } from './repeated-hours.ts';
+import { SourceSeries } from './source-series.ts';
+import { unprotectText } from './spreadsheet-text.ts';
+import { type RowTime, TimeReader } from './time-reader.ts';
 
 /** The layout of a file, as detected from its header. */
 export interface TableLayout extends NumberHints {

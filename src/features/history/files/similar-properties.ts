@@ -1,8 +1,8 @@
-import type { ProductModel } from '../../devices/api/product.js';
-import { unitToText } from '../../devices/api/unit-text.js';
-import type { FileColumn } from './file-columns.js';
-import { pairToFlag } from './file-options.js';
-import { toKey } from './time-columns.js';
+import type { ProductModel } from '../../devices/api/product.ts';
+import { unitToText } from '../../devices/api/unit-text.ts';
+import type { FileColumn } from './file-columns.ts';
+import { pairToFlag } from './file-options.ts';
+import { toKey } from './time-columns.ts';
 
 /**
  * Helps to catch misnamed columns in `scalebus readings import`. Returns a warning for each column, such as

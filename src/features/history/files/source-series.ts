@@ -1,6 +1,6 @@
-import { type FileColumn, invalid } from './file-columns.js';
-import { type FileOptions, pairToFlag, titleToFlag } from './file-options.js';
-import { cellToText } from './read-cells.js';
+import { type FileColumn, invalid } from './file-columns.ts';
+import { type FileOptions, pairToFlag, titleToFlag } from './file-options.ts';
+import { cellToText } from './read-cells.ts';
 
 /** Maximum number of series that are remembered. Further series are only compared with those. */
 const seriesMax = 200_000;

@@ -3,8 +3,8 @@
  * spreadsheets in many languages, so the detection uses both the column titles and the first rows. The time is either
  * in one column, or split into a date column and a time-of-day column with cells such as `08:15`.
  */
-import { findTimeOfDay, isDateCell } from '../../../config/table-dates.js';
-import { ClusterError } from '../../../base/errors.js';
+import { findTimeOfDay, isDateCell } from '../../../config/table-dates.ts';
+import { ClusterError } from '../../../base/errors.ts';
 
 /** The header of a table, and its first rows. */
 export interface TableHead {

@@ -1,14 +1,14 @@
-import { DateColumn, findTimeOfDay } from '../../../config/table-dates.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { timeToText } from '../../../base/date-text.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import { findTimesInZone, type Offsets } from '../../../base/time/zone-offsets.js';
-import { findDateMs, findWrittenTime, openZone } from '../query/time-text.js';
-import { type FileColumn, invalid } from './file-columns.js';
-import { cellToText } from './read-cells.js';
-import type { FileOptions } from './file-options.js';
-import { findTimeOfDayInCell, isHour, midnight } from './time-columns.js';
-import { toAbbreviatedTime } from './zone-abbreviations.js';
+import { DateColumn, findTimeOfDay } from '../../../config/table-dates.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import { findTimesInZone, type Offsets } from '../../../base/time/zone-offsets.ts';
+import { findDateMs, findWrittenTime, openZone } from '../query/time-text.ts';
+import { type FileColumn, invalid } from './file-columns.ts';
+import { cellToText } from './read-cells.ts';
+import type { FileOptions } from './file-options.ts';
+import { findTimeOfDayInCell, isHour, midnight } from './time-columns.ts';
+import { toAbbreviatedTime } from './zone-abbreviations.ts';
 
 export interface RowTime {
   /** The possible times of the row: two in the repeated hour at the end of daylight saving time, and otherwise one. */

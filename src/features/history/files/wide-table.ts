@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { HistoryPoint } from '../api.js';
-import { isKeyTitle } from './file-columns.js';
-import { isMissing } from './read-cells.js';
-import { toCell } from './write-csv.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { HistoryPoint } from '../api.ts';
+import { isKeyTitle } from './file-columns.ts';
+import { isMissing } from './read-cells.ts';
+import { toCell } from './write-csv.ts';
 
 /** The number of columns that Excel can open, minus those for the device and the time. */
 const propertiesMax = 16_382;

@@ -2,9 +2,9 @@
  * Formats the readings of a history export as CSV that a spreadsheet can open and an import can read back. A point is
  * the readings of one device at one time.
  */
-import { timeToText } from '../../../base/date-text.js';
-import type { HistoryPoint, HistoryValue } from '../api.js';
-import { protectText } from './spreadsheet-text.js';
+import { timeToText } from '../../../base/date-text.ts';
+import type { HistoryPoint, HistoryValue } from '../api.ts';
+import { protectText } from './spreadsheet-text.ts';
 
 /** The header line. Excel needs the byte order mark to read UTF-8. */
 export const csvHeader = '\uFEFFdevice,time,property,value,type\r\n';

@@ -1,6 +1,6 @@
 import type { SchemaElement } from 'hyparquet';
 import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
-import type { HistoryPoint, HistoryValue } from '../api.js';
+import type { HistoryPoint, HistoryValue } from '../api.ts';
 
 const utf8 = { type: 'BYTE_ARRAY', converted_type: 'UTF8' } as const;
 /**

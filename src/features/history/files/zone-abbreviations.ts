@@ -1,5 +1,5 @@
-import type { Offsets } from '../../../base/time/zone-offsets.js';
-import { invalid } from './file-columns.js';
+import type { Offsets } from '../../../base/time/zone-offsets.ts';
+import { invalid } from './file-columns.ts';
 
 /**
  * The possible UTC offsets of each abbreviation, in hours. The runtime knows each abbreviation only in some locales.

@@ -3,11 +3,11 @@
  * by its path: `{ motor: { rpm: 900 } }` gives the reading `motor.rpm`. Values beyond `readingLimits` are dropped and
  * counted.
  */
-import { isDate } from '../../../base/data.js';
-import { isLongInteger } from '../../../base/parse-json.js';
-import { hasFields, keyToPath } from '../../../base/value-paths.js';
-import type { HistoryValue } from '../api.js';
-import { findStorable, findStorableJson, isLong, isStorablePath, readingLimits } from './reading-limits.js';
+import { isDate } from '../../../base/data.ts';
+import { isLongInteger } from '../../../base/parse-json.ts';
+import { hasFields, keyToPath } from '../../../base/value-paths.ts';
+import type { HistoryValue } from '../api.ts';
+import { findStorable, findStorableJson, isLong, isStorablePath, readingLimits } from './reading-limits.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -3,14 +3,14 @@
  * databases. There are two kinds of rows. A point has the property values (readings) of one device at one time. An
  * entry is an item in a device's timeline: an event, a command, a connection change or an alarm change.
  */
-import { isDate } from '../../../base/data.js';
-import { readField } from '../../../base/errors.js';
-import { findIsoTimeMs } from '../../../base/time/epoch.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { goodValues } from '../../devices/api/device-names.js';
-import type { HistoryEntry, HistoryEntryKind, HistoryPoint } from '../api.js';
-import { flattenReadings, isFlat } from './flatten-readings.js';
-import type { TimestampAssigner } from './own-times.js';
+import { isDate } from '../../../base/data.ts';
+import { readField } from '../../../base/errors.ts';
+import { findIsoTimeMs } from '../../../base/time/epoch.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { goodValues } from '../../devices/api/device-names.ts';
+import type { HistoryEntry, HistoryEntryKind, HistoryPoint } from '../api.ts';
+import { flattenReadings, isFlat } from './flatten-readings.ts';
+import type { TimestampAssigner } from './own-times.ts';
 import {
   findStorableJson,
   isStorablePath,
@@ -18,9 +18,9 @@ import {
   isTooHeavy,
   readingLimits,
   tooHeavyMessage,
-} from './reading-limits.js';
-import { findMeaning, type TopicMeaning } from './topic-meaning.js';
-import { findDevicePoints } from './written-points.js';
+} from './reading-limits.ts';
+import { findMeaning, type TopicMeaning } from './topic-meaning.ts';
+import { findDevicePoints } from './written-points.ts';
 
 /** An event on one of `historyTopics`. */
 export interface RecordedEvent {

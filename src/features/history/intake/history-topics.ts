@@ -1,5 +1,5 @@
-import { busRootOf, toOwnName } from '../../../base/tenant-names.js';
-import { topicSegment } from '../../../base/topic.js';
+import { busRootOf, toOwnName } from '../../../base/tenant-names.ts';
+import { topicSegment } from '../../../base/topic.ts';
 
 /** Selects the devices of a history. */
 export interface HistoryScope {

@@ -1,8 +1,8 @@
-import { LimitedLog } from '../../../base/limited-log.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { historyNotesOf } from '../../devices/api/history-notes.js';
-import { HistoryIntake, type IntakeOptions } from './history-intake.js';
-import { historyMetrics } from '../history-metrics.js';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { historyNotesOf } from '../../devices/api/history-notes.ts';
+import { HistoryIntake, type IntakeOptions } from './history-intake.ts';
+import { historyMetrics } from '../history-metrics.ts';
 
 /**
  * Creates the intake of a history, which converts bus events to the rows that the history stores. What it cannot store

@@ -1,5 +1,5 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { hashText } from '../../../base/hash.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { hashText } from '../../../base/hash.ts';
 
 /**
  * The last time assigned to each series, in the form in which it is saved. Series are identified by the hash of their

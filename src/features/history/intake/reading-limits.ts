@@ -1,7 +1,7 @@
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import { isWellFormed, utf8Length } from '../../../base/text.js';
-import { findShortJson } from '../../../io/codec/json-writer.js';
-import type { HistoryValue } from '../api.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import { isWellFormed, utf8Length } from '../../../base/text.ts';
+import { findShortJson } from '../../../io/codec/json-writer.ts';
+import type { HistoryValue } from '../api.ts';
 
 /**
  * Limits on the data of a history, chosen so that every kind of store can meet them. A reading is one value of a device

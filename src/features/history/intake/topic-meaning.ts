@@ -1,7 +1,7 @@
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { segmentToText, topicToSegments } from '../../../base/topic.js';
-import { findName } from '../../devices/api/device-names.js';
-import type { HistoryEntryKind } from '../api.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { segmentToText, topicToSegments } from '../../../base/topic.ts';
+import { findName } from '../../devices/api/device-names.ts';
+import type { HistoryEntryKind } from '../api.ts';
 
 /**
  * What a topic says about its events: which device they belong to, and as what kind of data a history stores them. For

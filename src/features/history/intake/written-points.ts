@@ -3,12 +3,12 @@
  * one time. The embedded store first appends them to its inbox, the stream in which incoming data waits to be stored.
  * At an edge, a remote node that sends its data to a hub cluster, each record has the points of one device.
  */
-import { readField } from '../../../base/errors.js';
-import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
-import { topicSegment } from '../../../base/topic.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { HistoryPoint } from '../api.js';
-import { findStorable, isStorablePath, isStorableTime, isValue } from './reading-limits.js';
+import { readField } from '../../../base/errors.ts';
+import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import { topicSegment } from '../../../base/topic.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { HistoryPoint } from '../api.ts';
+import { findStorable, isStorablePath, isStorableTime, isValue } from './reading-limits.ts';
 
 const deviceLengthMax = 8192;
 /**

@@ -3,10 +3,10 @@
  * property of one device, or of a group of devices. Most aggregates are computed from summaries, which are the count,
  * sum, extremes, and first and last reading of one device in one period.
  */
-import type { HistoryAggregate, HistoryValue } from '../api/history-data.js';
-import type { DeviceSummaries } from '../history-store.js';
-import type { SeriesResults } from './series-results.js';
-import type { Summary } from './summary.js';
+import type { HistoryAggregate, HistoryValue } from '../api/history-data.ts';
+import type { DeviceSummaries } from '../history-store.ts';
+import type { SeriesResults } from './series-results.ts';
+import type { Summary } from './summary.ts';
 
 /**
  * The accumulator for one aggregate of one series, with a cell per period. The order in which devices are added only

@@ -1,4 +1,4 @@
-import type { HistoryAggregate, HistoryFill, HistoryValue } from '../api/history-data.js';
+import type { HistoryAggregate, HistoryFill, HistoryValue } from '../api/history-data.ts';
 
 /** Aggregates that add up across periods. Filling a gap from a neighbour would count the same readings twice. */
 const additiveAggregates: ReadonlySet<HistoryAggregate> = new Set([

@@ -1,7 +1,7 @@
-import type { HistoryValue } from '../api/history-data.js';
-import { hourMs } from './periods.js';
-import { periodOf, type Periods, type SeriesResults } from './series-results.js';
-import { type Summary, valueToNumber } from './summary.js';
+import type { HistoryValue } from '../api/history-data.ts';
+import { hourMs } from './periods.ts';
+import { periodOf, type Periods, type SeriesResults } from './series-results.ts';
+import { type Summary, valueToNumber } from './summary.ts';
 
 /**
  * Maximum time for which a reading counts as the value of its property if no other reading follows. It equals how far

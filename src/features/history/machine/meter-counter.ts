@@ -7,11 +7,11 @@
  * readings, and `numbers` the numeric ones. Its `increase` is a naive consumption that takes every fall for a restart
  * at 0.
  */
-import { applyReading, isNear, type Meter, undoWrongReadings } from '../api/machine/meter.js';
-import { hourMs } from './periods.js';
-import { type Amounts, periodOf, type Periods } from './series-results.js';
-import { falls, isRising, SteadyRun, stepsRemembered, sumFallen } from './steady-run.js';
-import { meterStep, replacedMarker, type Summary } from './summary.js';
+import { applyReading, isNear, type Meter, undoWrongReadings } from '../api/machine/meter.ts';
+import { hourMs } from './periods.ts';
+import { type Amounts, periodOf, type Periods } from './series-results.ts';
+import { falls, isRising, SteadyRun, stepsRemembered, sumFallen } from './steady-run.ts';
+import { meterStep, replacedMarker, type Summary } from './summary.ts';
 
 /** Factor by which a meter may speed up within an hour, compared with its previous steps. */
 const speedUpFactorMax = 10;

@@ -2,11 +2,11 @@
  * Divides the time range of a history query into periods, the buckets for which aggregates are computed. A period has a
  * fixed length, or is a calendar day, week or month in a time zone.
  */
-import { timeToDate } from '../../../base/date-text.js';
-import { ClusterError } from '../../../base/errors.js';
-import { finishNow, type Sliced } from '../../../base/time/slices.js';
-import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
-import { historyLimits } from './query-cost.js';
+import { timeToDate } from '../../../base/date-text.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { finishNow, type Sliced } from '../../../base/time/slices.ts';
+import { zoneToOffsets } from '../../../base/time/zone-offsets.ts';
+import { historyLimits } from './query-cost.ts';
 
 /** One hour, which is the length of the periods that have stored summaries. */
 export const hourMs = 3_600_000;

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../base/errors.js';
+import { ClusterError } from '../../../base/errors.ts';
 
 /**
  * Limits on the cost of one aggregate query of a history, so that no query exhausts the memory or the CPU of a node. A

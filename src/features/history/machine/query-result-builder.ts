@@ -1,11 +1,11 @@
-import { must } from '../../../base/assert.js';
-import type { HistoryAggregate, HistoryFill, HistorySeries, HistoryValue } from '../api/history-data.js';
-import type { DeviceSummaries } from '../history-store.js';
-import { type AggregateCells, createCells } from './aggregate-cells.js';
-import { filledFromBefore, fillGaps } from './fill-gaps.js';
-import { checkResultCost, checkStringLength } from './query-cost.js';
-import type { SeriesResults } from './series-results.js';
-import type { Summary } from './summary.js';
+import { must } from '../../../base/assert.ts';
+import type { HistoryAggregate, HistoryFill, HistorySeries, HistoryValue } from '../api/history-data.ts';
+import type { DeviceSummaries } from '../history-store.ts';
+import { type AggregateCells, createCells } from './aggregate-cells.ts';
+import { filledFromBefore, fillGaps } from './fill-gaps.ts';
+import { checkResultCost, checkStringLength } from './query-cost.ts';
+import type { SeriesResults } from './series-results.ts';
+import type { Summary } from './summary.ts';
 
 /** The periods, aggregates and options of a query result. */
 export interface QueryResultPlan {

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../base/errors.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
 
 /** A query result that is being built. */
 interface OpenResult {

@@ -1,9 +1,9 @@
-import type { HistoryAggregate } from '../api/history-data.js';
-import { percentiles } from './aggregate-cells.js';
-import { type TimeWeightedPlan, TimeWeightedAggregator, isConstant } from './held-value.js';
-import { findAmbiguous, MeterCounter } from './meter-counter.js';
-import { periodOf, SeriesResults } from './series-results.js';
-import { startSummary, type Summary } from './summary.js';
+import type { HistoryAggregate } from '../api/history-data.ts';
+import { percentiles } from './aggregate-cells.ts';
+import { type TimeWeightedPlan, TimeWeightedAggregator, isConstant } from './held-value.ts';
+import { findAmbiguous, MeterCounter } from './meter-counter.ts';
+import { periodOf, SeriesResults } from './series-results.ts';
+import { startSummary, type Summary } from './summary.ts';
 
 /** What the requested aggregates need beyond the summary of each period. */
 export interface SeriesNeeds {

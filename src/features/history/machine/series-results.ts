@@ -1,4 +1,4 @@
-import { findPeriod } from './periods.js';
+import { findPeriod } from './periods.ts';
 
 /** The time range of a history query, and the starts of its periods, the buckets for which aggregates are computed. */
 export interface Periods {

@@ -4,7 +4,7 @@
  * decides how far. A step is a rise from one reading to the next. A summary has the statistics of consecutive readings,
  * but not the readings themselves.
  */
-import type { Summary } from './summary.js';
+import type { Summary } from './summary.ts';
 
 /** Number of previous steps that a meter uses to classify a reading. */
 export const stepsRemembered = 2;

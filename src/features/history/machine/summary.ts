@@ -1,4 +1,4 @@
-import type { HistoryValue } from '../api/history-data.js';
+import type { HistoryValue } from '../api/history-data.ts';
 
 /**
  * Statistics of the readings of one property of one device in a period. History stores return them instead of single

@@ -1,16 +1,16 @@
-import { durationToText } from '../../../config/units.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { HistoryAggregate, HistoryFill } from '../api.js';
-import type { DeviceSummaries, NamedStore, StoreQuery } from '../history-store.js';
-import type { QueryResultBuilder } from '../machine/query-result-builder.js';
-import { filledFromBefore } from '../machine/fill-gaps.js';
-import type { TimeWeightedPlan } from '../machine/held-value.js';
-import { hourMs, listPeriods, type PeriodPlan } from '../machine/periods.js';
-import { checkResultCost, checkPercentileReadings, historyLimits } from '../machine/query-cost.js';
-import { SeriesCalculator, type SeriesNeeds, toNeeds } from '../machine/series-calculator.js';
-import { startSummary } from '../machine/summary.js';
-import type { QueryContext } from './choose-devices.js';
-import { feedSeries, requestReadings, type SeriesSource } from './feed-series.js';
+import { durationToText } from '../../../config/units.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { HistoryAggregate, HistoryFill } from '../api.ts';
+import type { DeviceSummaries, NamedStore, StoreQuery } from '../history-store.ts';
+import type { QueryResultBuilder } from '../machine/query-result-builder.ts';
+import { filledFromBefore } from '../machine/fill-gaps.ts';
+import type { TimeWeightedPlan } from '../machine/held-value.ts';
+import { hourMs, listPeriods, type PeriodPlan } from '../machine/periods.ts';
+import { checkResultCost, checkPercentileReadings, historyLimits } from '../machine/query-cost.ts';
+import { SeriesCalculator, type SeriesNeeds, toNeeds } from '../machine/series-calculator.ts';
+import { startSummary } from '../machine/summary.ts';
+import type { QueryContext } from './choose-devices.ts';
+import { feedSeries, requestReadings, type SeriesSource } from './feed-series.ts';
 import {
   isTooUnsteady,
   searchOutsideRange,
@@ -18,7 +18,7 @@ import {
   openSeries,
   type Series,
   type SeriesTable,
-} from './search-outside-range.js';
+} from './search-outside-range.ts';
 
 /** A validated aggregate query. */
 export interface AggregatePlan

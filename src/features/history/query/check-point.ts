@@ -1,12 +1,12 @@
-import { durationToText } from '../../../config/units.js';
-import { timeToText } from '../../../base/date-text.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { describeGiven } from '../../../base/option-checks.js';
-import { hasFields } from '../../../base/value-paths.js';
-import { toName } from '../../devices/api/device-names.js';
-import type { HistoryPoint, HistoryValue } from '../api.js';
-import type { NamedStore } from '../history-store.js';
-import { flattenPath } from '../intake/flatten-readings.js';
+import { durationToText } from '../../../config/units.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import { toName } from '../../devices/api/device-names.ts';
+import type { HistoryPoint, HistoryValue } from '../api.ts';
+import type { NamedStore } from '../history-store.ts';
+import { flattenPath } from '../intake/flatten-readings.ts';
 import {
   findStorable,
   isStorablePath,
@@ -15,7 +15,7 @@ import {
   isValue,
   readingLimits,
   tooHeavyMessage,
-} from '../intake/reading-limits.js';
+} from '../intake/reading-limits.ts';
 
 /**
  * Validates a point (the readings of one device at one time) that was given to a history's `write`, and normalizes it

@@ -3,16 +3,16 @@
  * their data. A store is the storage of one history, which records certain products. It also enforces the caller's
  * `scope`, the list of device selectors that its role permits. An undefined scope permits all devices.
  */
-import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import { ClusterError } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
-import type { DevicePage, DeviceQuery } from '../../devices/api.js';
-import type { LastValue } from '../../devices/api/device-attributes.js';
-import { nameToRef, toName } from '../../devices/api/device-names.js';
-import type { HistoryStores, NamedStore, StoreCompleteness } from '../history-store.js';
-import type { RangeRequest } from './query-fields.js';
+import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
+import type { DevicePage, DeviceQuery } from '../../devices/api.ts';
+import type { LastValue } from '../../devices/api/device-attributes.ts';
+import { nameToRef, toName } from '../../devices/api/device-names.ts';
+import type { HistoryStores, NamedStore, StoreCompleteness } from '../history-store.ts';
+import type { RangeRequest } from './query-fields.ts';
 
 /** The dependencies and the mutable state of one running query. */
 export interface QueryContext {

@@ -3,12 +3,12 @@
  * deletes old data: single readings after `keepMs`, and their hourly summaries after `keepSummariesMs`. A result
  * therefore says up to which time it is complete, and has notes, which are warnings for the user.
  */
-import { durationToText } from '../../../config/units.js';
-import type { HistoryCompleteness } from '../api.js';
-import type { NamedStore } from '../history-store.js';
-import { hourMs } from '../machine/periods.js';
-import type { QueryContext } from './choose-devices.js';
-import type { TimeRange } from './query-fields.js';
+import { durationToText } from '../../../config/units.ts';
+import type { HistoryCompleteness } from '../api.ts';
+import type { NamedStore } from '../history-store.ts';
+import { hourMs } from '../machine/periods.ts';
+import type { QueryContext } from './choose-devices.ts';
+import type { TimeRange } from './query-fields.ts';
 
 const notesMax = 20;
 

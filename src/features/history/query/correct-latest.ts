@@ -9,14 +9,14 @@
  * - `[2]` is the time at which the report arrived.
  * - `[3]` is the timestamp that the device sent, if any.
  */
-import type { ReportOrder } from '../../devices/api/machine/report-order.js';
-import { hasFields, keyToPath } from '../../../base/value-paths.js';
-import { type LastValue, toLastValue } from '../../devices/api/device-attributes.js';
-import type { DeviceRange, NamedStore } from '../history-store.js';
-import { flattenReadings } from '../intake/flatten-readings.js';
-import type { Summary } from '../machine/summary.js';
-import type { QueryContext } from './choose-devices.js';
-import { nestReadings } from './nest-readings.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.ts';
+import { hasFields, keyToPath } from '../../../base/value-paths.ts';
+import { type LastValue, toLastValue } from '../../devices/api/device-attributes.ts';
+import type { DeviceRange, NamedStore } from '../history-store.ts';
+import { flattenReadings } from '../intake/flatten-readings.ts';
+import type { Summary } from '../machine/summary.ts';
+import type { QueryContext } from './choose-devices.ts';
+import { nestReadings } from './nest-readings.ts';
 
 /** For each path, the last reading before the deleted range. */
 type EarlierReadings = ReadonlyMap<string, Pick<Summary, 'last' | 'lastMs'>>;

@@ -2,19 +2,19 @@
  * Corrects a device history: deletes wrong readings, and moves the readings of one device to another. These operations
  * are validated here, and not in the stores.
  */
-import { boolean, data, fields, list, text } from '../../../config/kinds.js';
-import { read } from '../../../config/read.js';
-import { timeToText } from '../../../base/date-text.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { toName } from '../../devices/api/device-names.js';
-import type { HistoryCorrected } from '../api.js';
-import type { DeviceRange, NamedStore } from '../history-store.js';
-import { readingLimits } from '../intake/reading-limits.js';
-import { replacedMarker } from '../machine/summary.js';
-import { type DeviceCriteria, type QueryContext, chooseStores, productOf, requireDevices } from './choose-devices.js';
-import { correctLatest } from './correct-latest.js';
-import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './query-fields.js';
+import { boolean, data, fields, list, text } from '../../../config/kinds.ts';
+import { read } from '../../../config/read.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { toName } from '../../devices/api/device-names.ts';
+import type { HistoryCorrected } from '../api.ts';
+import type { DeviceRange, NamedStore } from '../history-store.ts';
+import { readingLimits } from '../intake/reading-limits.ts';
+import { replacedMarker } from '../machine/summary.ts';
+import { type DeviceCriteria, type QueryContext, chooseStores, productOf, requireDevices } from './choose-devices.ts';
+import { correctLatest } from './correct-latest.ts';
+import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './query-fields.ts';
 
 /** The number of readings in a range, and the times of the first and the last. */
 interface Extent {

@@ -1,7 +1,7 @@
-import { findDeclaredProperty } from '../../devices/api/declared-property.js';
-import type { ProductModel } from '../../devices/api/product.js';
-import { readingLimits } from '../intake/reading-limits.js';
-import { productOf, type StorePart } from './choose-devices.js';
+import { findDeclaredProperty } from '../../devices/api/declared-property.ts';
+import type { ProductModel } from '../../devices/api/product.ts';
+import { readingLimits } from '../intake/reading-limits.ts';
+import { productOf, type StorePart } from './choose-devices.ts';
 
 /** Maximum number of lookups of a name in a product, which run without a pause. Further products add no paths. */
 const lookupsMax = 2000;

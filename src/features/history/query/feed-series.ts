@@ -4,12 +4,12 @@
  * the single values matter, for example for a percentile, or in a period in which a counter restarted. Finer data is
  * expensive, so each query has a budget, measured in readings.
  */
-import { must } from '../../../base/assert.js';
-import type { HistoryPoint } from '../api.js';
-import type { DeviceSummaries, StoreQuery, StoreSelection } from '../history-store.js';
-import { hourMs } from '../machine/periods.js';
-import type { SeriesCalculator } from '../machine/series-calculator.js';
-import { startSummary, type Summary } from '../machine/summary.js';
+import { must } from '../../../base/assert.ts';
+import type { HistoryPoint } from '../api.ts';
+import type { DeviceSummaries, StoreQuery, StoreSelection } from '../history-store.ts';
+import { hourMs } from '../machine/periods.ts';
+import type { SeriesCalculator } from '../machine/series-calculator.ts';
+import { startSummary, type Summary } from '../machine/summary.ts';
 
 /** The access of one query to one store. */
 export interface SeriesSource {

@@ -6,19 +6,19 @@
  * A result can have notes, which are messages to the user about data that is missing or estimated. A part (`StorePart`)
  * is a store with some of the selected devices whose data it has.
  */
-import type { Labels } from '../../../cluster/access/scope.js';
-import { boolean, data, fields, list, text } from '../../../config/kinds.js';
-import { read } from '../../../config/read.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { finishWithPauses } from '../../../base/time/slices.js';
-import { createSharedYield } from '../../../base/time/turns.js';
-import { within } from '../../../base/time/waiting.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import { findLabel, toName } from '../../devices/api/device-names.js';
-import type { ProductModel } from '../../devices/api/product.js';
+import type { Labels } from '../../../cluster/access/scope.ts';
+import { boolean, data, fields, list, text } from '../../../config/kinds.ts';
+import { read } from '../../../config/read.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { finishWithPauses } from '../../../base/time/slices.ts';
+import { createSharedYield } from '../../../base/time/turns.ts';
+import { within } from '../../../base/time/waiting.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { findLabel, toName } from '../../devices/api/device-names.ts';
+import type { ProductModel } from '../../devices/api/product.ts';
 import type {
   HistoryAnswer,
   HistoryCorrected,
@@ -27,16 +27,16 @@ import type {
   HistoryPage,
   HistoryPoint,
   HistorySeries,
-} from '../api.js';
-import type { HistoryStores, NamedStore } from '../history-store.js';
-import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import { QueryResultBuilder } from '../machine/query-result-builder.js';
-import { QueryResultCapacity } from '../machine/query-result-capacity.js';
-import { listPeriodsInSlices } from '../machine/periods.js';
-import { checkResultCost } from '../machine/query-cost.js';
-import type { WriteResult } from '../wires.js';
-import { AggregateReader } from './aggregate-reader.js';
-import { checkAge, checkPoint, weighPoint } from './check-point.js';
+} from '../api.ts';
+import type { HistoryStores, NamedStore } from '../history-store.ts';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.ts';
+import { QueryResultBuilder } from '../machine/query-result-builder.ts';
+import { QueryResultCapacity } from '../machine/query-result-capacity.ts';
+import { listPeriodsInSlices } from '../machine/periods.ts';
+import { checkResultCost } from '../machine/query-cost.ts';
+import type { WriteResult } from '../wires.ts';
+import { AggregateReader } from './aggregate-reader.ts';
+import { checkAge, checkPoint, weighPoint } from './check-point.ts';
 import {
   type QueryContext,
   chooseDevices,
@@ -48,11 +48,11 @@ import {
   requireStore,
   type StorePart,
   toMovedNote,
-} from './choose-devices.js';
-import { catchUp, noteAge, noteSplitHours, toCompleteness } from './completeness.js';
-import { move, removeRange } from './corrections.js';
-import { addDeclaredPaths } from './declared-paths.js';
-import { type PagePosition, positionToToken, readToken } from './page-token.js';
+} from './choose-devices.ts';
+import { catchUp, noteAge, noteSplitHours, toCompleteness } from './completeness.ts';
+import { move, removeRange } from './corrections.ts';
+import { addDeclaredPaths } from './declared-paths.ts';
+import { type PagePosition, positionToToken, readToken } from './page-token.ts';
 import {
   type RangeRequest,
   callerShape,
@@ -61,8 +61,8 @@ import {
   readRange,
   readState,
   type TimeRange,
-} from './query-fields.js';
-import { type EntrySource, pageWeightMax, readEntries, readPoints, weighEntry } from './read-lists.js';
+} from './query-fields.ts';
+import { type EntrySource, pageWeightMax, readEntries, readPoints, weighEntry } from './read-lists.ts';
 
 export interface HistoryQueriesDeps extends Pick<QueryContext, 'listDirectory' | 'changeLatest'> {
   readonly clock: Clock;

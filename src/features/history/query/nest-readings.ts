@@ -1,6 +1,6 @@
-import { parseExactJson } from '../../../base/parse-json.js';
-import { pathToKeys } from '../../../base/value-paths.js';
-import type { HistoryValue } from '../api.js';
+import { parseExactJson } from '../../../base/parse-json.ts';
+import { pathToKeys } from '../../../base/value-paths.ts';
+import type { HistoryValue } from '../api.ts';
 
 type Tree = Map<string, Tree | HistoryValue>;
 

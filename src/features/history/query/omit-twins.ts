@@ -5,11 +5,11 @@
  *
  * Both are stored, because the conditions of the two rules may differ, and either entry can arrive hours after the other.
  */
-import { readField } from '../../../base/errors.js';
-import { toJson } from '../../../base/plain-json.js';
-import { skewMsMax } from '../../devices/api/machine/report-order.js';
-import type { HistoryEntry } from '../api.js';
-import type { StoreEntryQuery } from '../history-store.js';
+import { readField } from '../../../base/errors.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { skewMsMax } from '../../devices/api/machine/report-order.ts';
+import type { HistoryEntry } from '../api.ts';
+import type { StoreEntryQuery } from '../history-store.ts';
 
 interface AlarmChange {
   /** The device, rule and key. */

@@ -1,8 +1,8 @@
-import { base64ToBytes, bytesToBase64 } from '../../../base/base64.js';
-import { ClusterError } from '../../../base/errors.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { readingLimits } from '../intake/reading-limits.js';
-import type { TimeRange } from './query-fields.js';
+import { base64ToBytes, bytesToBase64 } from '../../../base/base64.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { readingLimits } from '../intake/reading-limits.ts';
+import type { TimeRange } from './query-fields.ts';
 
 /**
  * The position at which the next page of a history query begins. Pages list either points (readings, by device and then

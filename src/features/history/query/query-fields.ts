@@ -1,13 +1,13 @@
 /**
  * Declares and parses the fields of history queries, which come from programs, command-line flags and URL parameters.
  */
-import type { Resolved } from '../../../config/field.js';
-import { choice, count, data, fields, list, map, text } from '../../../config/kinds.js';
-import { findDurationMs } from '../../../config/units.js';
-import { optionError } from '../../../base/option-checks.js';
-import { readingLimits } from '../intake/reading-limits.js';
-import { toTimeInZone } from '../../../base/time/zone-offsets.js';
-import { findDateMs, findWrittenTime, openZone } from './time-text.js';
+import type { Resolved } from '../../../config/field.ts';
+import { choice, count, data, fields, list, map, text } from '../../../config/kinds.ts';
+import { findDurationMs } from '../../../config/units.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { readingLimits } from '../intake/reading-limits.ts';
+import { toTimeInZone } from '../../../base/time/zone-offsets.ts';
+import { findDateMs, findWrittenTime, openZone } from './time-text.ts';
 
 export const aggregateNames = [
   'min',

@@ -2,14 +2,14 @@
  * Reads the raw data of a history query from its stores: points, which are the readings of a device at one time, and
  * entries, which are the items of a device's timeline. The weight of an item is its estimated length as JSON.
  */
-import { toJson } from '../../../base/plain-json.js';
-import type { HistoryEntry, HistoryPoint } from '../api.js';
-import type { StoreEntryQuery, StoreSelection } from '../history-store.js';
-import { weighPoint } from './check-point.js';
-import type { QueryContext, StorePart } from './choose-devices.js';
-import { omitTwins } from './omit-twins.js';
-import type { PagePosition } from './page-token.js';
-import { cutByWeight } from '../machine/cut-by-weight.js';
+import { toJson } from '../../../base/plain-json.ts';
+import type { HistoryEntry, HistoryPoint } from '../api.ts';
+import type { StoreEntryQuery, StoreSelection } from '../history-store.ts';
+import { weighPoint } from './check-point.ts';
+import type { QueryContext, StorePart } from './choose-devices.ts';
+import { omitTwins } from './omit-twins.ts';
+import type { PagePosition } from './page-token.ts';
+import { cutByWeight } from '../machine/cut-by-weight.ts';
 
 /** Approximate number of characters at which a page ends early, so that sending it does not block the node. */
 export const pageWeightMax = 1_000_000;

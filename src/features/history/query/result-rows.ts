@@ -1,6 +1,6 @@
-import type { Sliced } from '../../../base/time/slices.js';
-import type { HistoryAggregate, HistoryAnswer, HistoryValue } from '../api.js';
-import { aggregateNames } from './query-fields.js';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { HistoryAggregate, HistoryAnswer, HistoryValue } from '../api.ts';
+import { aggregateNames } from './query-fields.ts';
 
 /** One period of one series, with a field for each aggregate. */
 export interface HistoryRow extends Readonly<Partial<Record<HistoryAggregate, HistoryValue | null>>> {

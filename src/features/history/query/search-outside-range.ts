@@ -11,15 +11,15 @@
  * The search does not read single readings but summaries, which are the statistics (count, extremes, first and last) of
  * consecutive readings. The `numbers` of a summary is the count of its numeric readings.
  */
-import { isSelected } from '../blocks/columns.js';
-import type { StoreSelection } from '../history-store.js';
-import { heldMsMax } from '../machine/held-value.js';
-import { isBooleanSeries } from '../machine/meter-counter.js';
-import { hourMs } from '../machine/periods.js';
-import type { SeriesNeeds } from '../machine/series-calculator.js';
-import { falls, showsSteadyMeter, steadyReadings } from '../machine/steady-run.js';
-import type { Summary } from '../machine/summary.js';
-import type { SeriesName, SeriesSource } from './feed-series.js';
+import { isSelected } from '../blocks/columns.ts';
+import type { StoreSelection } from '../history-store.ts';
+import { heldMsMax } from '../machine/held-value.ts';
+import { isBooleanSeries } from '../machine/meter-counter.ts';
+import { hourMs } from '../machine/periods.ts';
+import type { SeriesNeeds } from '../machine/series-calculator.ts';
+import { falls, showsSteadyMeter, steadyReadings } from '../machine/steady-run.ts';
+import type { Summary } from '../machine/summary.ts';
+import type { SeriesName, SeriesSource } from './feed-series.ts';
 
 /** The summaries of one property of one device, in and around a range. Each list is in time order. */
 export interface Series extends SeriesName {

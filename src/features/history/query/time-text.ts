@@ -1,7 +1,7 @@
-import { isDate } from '../../../base/data.js';
-import { textToTime } from '../../../base/date-text.js';
-import { optionError } from '../../../base/option-checks.js';
-import { type Offsets, zoneToOffsets } from '../../../base/time/zone-offsets.js';
+import { isDate } from '../../../base/data.ts';
+import { textToTime } from '../../../base/date-text.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { type Offsets, zoneToOffsets } from '../../../base/time/zone-offsets.ts';
 
 /** A date and time of day, as parsed from a string. */
 export interface WrittenTime {

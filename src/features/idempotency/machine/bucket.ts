@@ -9,9 +9,9 @@
  *
  * A full bucket evicts its oldest finished records, so a late retry of those calls runs the handler again.
  */
-import { ClusterError, readField } from '../../../base/errors.js';
-import { utf8Length } from '../../../base/text.js';
-import type { RegistryCommit, RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { utf8Length } from '../../../base/text.ts';
+import type { RegistryCommit, RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.ts';
 
 /**
  * Number of buckets over which keys are spread. A single read of a bucket finds a key, the remaining capacity, and the

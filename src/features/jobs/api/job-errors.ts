@@ -2,10 +2,10 @@
  * The errors with which the handler of a job overrides the job's retry policy. They are recognized by a field and not
  * by their class, because a program may load this package twice.
  */
-import { type ErrorContext, readField } from '../../../base/errors.js';
-import { checkOptionNames, optionError } from '../../../base/option-checks.js';
-import { findGivenMs } from '../../../config/given-time.js';
-import type { JobTime } from '../options.js';
+import { type ErrorContext, readField } from '../../../base/errors.ts';
+import { checkOptionNames, optionError } from '../../../base/option-checks.ts';
+import { findGivenMs } from '../../../config/given-time.ts';
+import type { JobTime } from '../options.ts';
 
 /** When a run is tried again: after a delay, or at a time in milliseconds since 1970. */
 export type RetryTime = { readonly delayMs: number } | { readonly atMs: number };

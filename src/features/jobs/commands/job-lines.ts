@@ -1,11 +1,11 @@
 import pc from 'picocolors';
-import { timeToText } from '../../../base/date-text.js';
-import { errorToLine, errorToLines } from '../../../base/error-record.js';
-import { escapeControls } from '../../../base/log-text.js';
-import { toJson } from '../../../base/plain-json.js';
-import type { JobInfo, JobSummary } from '../api.js';
-import { listStates, resultErrorTexts, toListState } from '../job-states.js';
-import type { AddedRun, PauseState, StartedRun } from '../wires.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { errorToLine, errorToLines } from '../../../base/error-record.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import type { JobInfo, JobSummary } from '../api.ts';
+import { listStates, resultErrorTexts, toListState } from '../job-states.ts';
+import type { AddedRun, PauseState, StartedRun } from '../wires.ts';
 
 /** Formats a job with its nodes and the counts of its runs. */
 export function jobToLine({ name, nodes, runs, error, isPaused }: JobSummary): string {

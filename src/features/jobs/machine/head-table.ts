@@ -2,10 +2,10 @@
  * Compact in-memory storage for the queue of a job, which can have millions of runs (pieces of work). Only the head of
  * each run, its small scheduling metadata, is kept here. `JobQueue` builds its indexes on this table.
  */
-import { must } from '../../../base/assert.js';
-import { hashText } from '../../../base/hash.js';
-import { sliceToText, textInto, utf8Length } from '../../../base/text.js';
-import type { JobListState } from '../job-states.js';
+import { must } from '../../../base/assert.ts';
+import { hashText } from '../../../base/hash.ts';
+import { sliceToText, textInto, utf8Length } from '../../../base/text.ts';
+import type { JobListState } from '../job-states.ts';
 
 /** The worker that holds a run. */
 export interface Claim {

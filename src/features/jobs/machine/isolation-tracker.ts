@@ -1,5 +1,5 @@
-import type { JobQueue } from './job-queue.js';
-import { isolationMs } from './probation.js';
+import type { JobQueue } from './job-queue.ts';
+import { isolationMs } from './probation.ts';
 
 /**
  * Tracks which workers of a job are running an attempt in isolation. A run whose earlier workers have died (its

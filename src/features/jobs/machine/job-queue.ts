@@ -1,5 +1,5 @@
-import type { JobListState } from '../job-states.js';
-import { HeadTable, type RunHead } from './head-table.js';
+import type { JobListState } from '../job-states.ts';
+import { HeadTable, type RunHead } from './head-table.ts';
 import {
   countLosses,
   type EndedRecord,
@@ -7,10 +7,10 @@ import {
   isEndedRecord,
   type RunRecord,
   scheduledKey,
-} from './run-records.js';
-import { SortedList } from './sorted-list.js';
+} from './run-records.ts';
+import { SortedList } from './sorted-list.ts';
 
-export type { Claim, RunHead } from './head-table.js';
+export type { Claim, RunHead } from './head-table.ts';
 
 /** A query for a page of runs. */
 export interface RunQuery {

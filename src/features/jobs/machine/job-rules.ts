@@ -6,10 +6,10 @@
  * died. A run with repeated losses may be the cause, so it is attempted in isolation: its worker starts no other run
  * meanwhile.
  */
-import { findRendezvous } from '../../../base/rendezvous.js';
-import type { Claim, JobQueue, RunHead } from './job-queue.js';
-import { isolationMs } from './probation.js';
-import { type RecentClaims, scheduledKey } from './run-records.js';
+import { findRendezvous } from '../../../base/rendezvous.ts';
+import type { Claim, JobQueue, RunHead } from './job-queue.ts';
+import { isolationMs } from './probation.ts';
+import { type RecentClaims, scheduledKey } from './run-records.ts';
 
 /** The options of a worker that limit its claims. */
 export interface ClaimLimits {

@@ -4,10 +4,10 @@
  * change. Its body is the JSON with the input or the result, and a head refers to an unchanged body by the sequence of
  * the entry that contains it.
  */
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { JobListState } from '../job-states.js';
-import type { Claim, RunHead } from './job-queue.js';
-import type { RecentClaims, ScheduleRecord } from './run-records.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { JobListState } from '../job-states.ts';
+import type { Claim, RunHead } from './job-queue.ts';
+import type { RecentClaims, ScheduleRecord } from './run-records.ts';
 
 const format = 1;
 

@@ -1,7 +1,7 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError } from '../../../base/errors.js';
-import { copyText, utf8Length } from '../../../base/text.js';
-import { type Claim, isEndedState, JobQueue, type RunHead, toHead, toQueueKey } from './job-queue.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { copyText, utf8Length } from '../../../base/text.ts';
+import { type Claim, isEndedState, JobQueue, type RunHead, toHead, toQueueKey } from './job-queue.ts';
 import {
   addClaims,
   chooseClaims,
@@ -11,8 +11,8 @@ import {
   type Retention,
   toClaimed,
   toWaiting,
-} from './job-rules.js';
-import type { JournalEntry, QueueState } from './journal-entry.js';
+} from './job-rules.ts';
+import type { JournalEntry, QueueState } from './journal-entry.ts';
 import {
   findEnded,
   findRun,
@@ -21,7 +21,7 @@ import {
   type RunRecord,
   scheduledKey,
   type ScheduleRecord,
-} from './run-records.js';
+} from './run-records.ts';
 
 /** Whether a run is `unknown` (does not exist), `unclaimed`, `claimed` by a worker, or `ended`. */
 type ClaimState = RunChange['expected'];

@@ -3,8 +3,8 @@
  * When a node dies, each of its runs gets a loss, and is taken over by another node. A run with repeated losses is
  * attempted in isolation, which means that its node starts no other run for a while.
  */
-import type { Clock } from '../../../base/clock.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
+import type { Clock } from '../../../base/clock.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
 
 /**
  * A run with at most this many losses is not suspected. One loss is usually caused by the machine, so the runs of a

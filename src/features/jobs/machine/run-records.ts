@@ -2,7 +2,7 @@
  * The stored JSON records of a job: its runs (pieces of work), its schedule and its rate limit. A claim gives a run to
  * one worker for one attempt.
  */
-import { codeToResultError, type ResultError } from '../api/machine/discarded-result.js';
+import { codeToResultError, type ResultError } from '../api/machine/discarded-result.ts';
 
 const format = 1;
 /**

@@ -1,4 +1,4 @@
-import type { JobQueue } from './job-queue.js';
+import type { JobQueue } from './job-queue.ts';
 
 /** Minimum time between two samples. */
 const sampleIntervalMs = 1000;

@@ -1,12 +1,12 @@
-import { cautiousMs } from '../../../base/time/cautious-time.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import { nameToPath } from '../../../state/registry/api/registry-checks.js';
-import { createExpiryWarning } from '../early-expiry.js';
-import type { JobsDeps } from '../job-deps.js';
-import { shardCount, sizesRoot } from '../job-records.js';
-import { JobQueue } from '../machine/job-queue.js';
-import { expireRuns } from '../machine/job-rules.js';
-import type { RegistryRuns } from './registry-runs.js';
+import { cautiousMs } from '../../../base/time/cautious-time.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import { nameToPath } from '../../../state/registry/api/registry-checks.ts';
+import { createExpiryWarning } from '../early-expiry.ts';
+import type { JobsDeps } from '../job-deps.ts';
+import { shardCount, sizesRoot } from '../job-records.ts';
+import { JobQueue } from '../machine/job-queue.ts';
+import { expireRuns } from '../machine/job-rules.ts';
+import type { RegistryRuns } from './registry-runs.ts';
 
 /**
  * Limit on the total size, in characters, of the ended runs of all jobs in the registry. Above it, the oldest runs of

@@ -1,9 +1,9 @@
-import { findRendezvous } from '../../../base/rendezvous.js';
-import type { RegistryEntry } from '../../../state/registry/api/registry-backend.js';
-import type { RegistryEvent } from '../../../state/registry/api.js';
-import { blockerName } from '../job-records.js';
-import { JobQueue, type RunHead, toHead } from '../machine/job-queue.js';
-import { findEnded, findRun } from '../machine/run-records.js';
+import { findRendezvous } from '../../../base/rendezvous.ts';
+import type { RegistryEntry } from '../../../state/registry/api/registry-backend.ts';
+import type { RegistryEvent } from '../../../state/registry/api.ts';
+import { blockerName } from '../job-records.ts';
+import { JobQueue, type RunHead, toHead } from '../machine/job-queue.ts';
+import { findEnded, findRun } from '../machine/run-records.ts';
 
 /** Maximum number of runs in one commit. Each needs two conditions or two writes, and etcd accepts 128 in total. */
 export const runsPerCommit = 32;

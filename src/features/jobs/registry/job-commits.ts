@@ -11,16 +11,16 @@
  *
  * Once the marker `moved` exists, the runs are in a stream, and only the first step remains.
  */
-import { dueNowMs } from '../../../base/time/cautious-time.js';
+import { dueNowMs } from '../../../base/time/cautious-time.ts';
 import type {
   RegistryCommit,
   RegistryCondition,
   RegistryEntry,
   RegistryWrite,
-} from '../../../state/registry/api/registry-backend.js';
-import type { JobContext } from '../job-context.js';
-import { headToRun, keyToName, putRecord } from '../job-records.js';
-import type { ScheduleStep } from '../job-schedule.js';
+} from '../../../state/registry/api/registry-backend.ts';
+import type { JobContext } from '../job-context.ts';
+import { headToRun, keyToName, putRecord } from '../job-records.ts';
+import type { ScheduleStep } from '../job-schedule.ts';
 import {
   addClaims,
   assignRuns,
@@ -29,10 +29,10 @@ import {
   needsIsolation,
   toClaimed,
   toWaiting,
-} from '../machine/job-rules.js';
-import { findSchedule, readRecentClaims, scheduledKey } from '../machine/run-records.js';
-import { streamSupportPrefix, type JobBoard, runsPerCommit } from './job-board.js';
-import { boardSizeMax, delayedSizeMax } from './registry-runs.js';
+} from '../machine/job-rules.ts';
+import { findSchedule, readRecentClaims, scheduledKey } from '../machine/run-records.ts';
+import { streamSupportPrefix, type JobBoard, runsPerCommit } from './job-board.ts';
+import { boardSizeMax, delayedSizeMax } from './registry-runs.ts';
 
 /**
  * The total size of unfinished runs at which workers of earlier releases set the marker `full`. While the job has such

@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Registry } from '../../../state/registry/api.js';
-import type { RegistryCondition, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
-import { JobPaths, jobsRoot, keyToName, requireKnownFormat, putRecord, shardCount } from '../job-records.js';
-import { isEndedState, JobQueue, lastScheduledKey, type RunHead, type RunQuery } from '../machine/job-queue.js';
-import { isEndedRecord, recordToText, type RunChange, scheduledKey } from '../machine/run-records.js';
-import { findEndedHead, findOpenHead, JobBoard, runsPerCommit } from './job-board.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Registry } from '../../../state/registry/api.ts';
+import type { RegistryCondition, RegistryWrite } from '../../../state/registry/api/registry-backend.ts';
+import { JobPaths, jobsRoot, keyToName, requireKnownFormat, putRecord, shardCount } from '../job-records.ts';
+import { isEndedState, JobQueue, lastScheduledKey, type RunHead, type RunQuery } from '../machine/job-queue.ts';
+import { isEndedRecord, recordToText, type RunChange, scheduledKey } from '../machine/run-records.ts';
+import { findEndedHead, findOpenHead, JobBoard, runsPerCommit } from './job-board.ts';
 
 /**
  * Limit on the total size, in characters, of a job's unfinished runs that are not delayed. Above it, `start` is

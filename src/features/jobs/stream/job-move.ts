@@ -7,15 +7,15 @@
  * Workers of earlier releases do not know the marker. They are stopped by the blocker, a dummy worker whose concurrency
  * is so high that they assign every run to it, and claim none themselves.
  */
-import type { Registry } from '../../../state/registry/api.js';
-import type { RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
-import { nameToPath } from '../../../state/registry/api/registry-checks.js';
-import { blockerName, JobPaths, shardCount, sizesRoot } from '../job-records.js';
-import { toCursor } from '../machine/job-queue.js';
-import { findSchedule, type RecentClaims } from '../machine/run-records.js';
-import { streamSupportPrefix, type JobBoard, workerToNode } from '../registry/job-board.js';
-import type { RegistryRuns } from '../registry/registry-runs.js';
-import type { QueueJournal } from './queue-journal.js';
+import type { Registry } from '../../../state/registry/api.ts';
+import type { RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.ts';
+import { nameToPath } from '../../../state/registry/api/registry-checks.ts';
+import { blockerName, JobPaths, shardCount, sizesRoot } from '../job-records.ts';
+import { toCursor } from '../machine/job-queue.ts';
+import { findSchedule, type RecentClaims } from '../machine/run-records.ts';
+import { streamSupportPrefix, type JobBoard, workerToNode } from '../registry/job-board.ts';
+import type { RegistryRuns } from '../registry/registry-runs.ts';
+import type { QueueJournal } from './queue-journal.ts';
 
 /**
  * Replaces the schedule in the registry after a move. A worker of an earlier release cannot read it, so it schedules no

@@ -1,19 +1,19 @@
-import { retriedByCaller } from '../../../cluster/rpc/machine/retry-policy.js';
-import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../../base/errors.js';
-import { isTransient } from '../../../base/failures.js';
-import { hashText } from '../../../base/hash.js';
-import { byHello } from '../../../host/capabilities.js';
-import type { FeatureHost } from '../../../host/feature.js';
+import { retriedByCaller } from '../../../cluster/rpc/machine/retry-policy.ts';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
+import { hashText } from '../../../base/hash.ts';
+import { byHello } from '../../../host/capabilities.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
 import {
   dataDirectoryCapability,
   findMembersWithout,
   jobControlsCapability,
   jobStreamsCapability,
-} from '../../../host/member-traits.js';
-import { runOutside } from '../../../io/nodejs/async-context.js';
-import { streams } from '../../../state/streams/feature.js';
-import { queueContract } from './queue-contract.js';
+} from '../../../host/member-traits.ts';
+import { runOutside } from '../../../io/nodejs/async-context.ts';
+import { streams } from '../../../state/streams/feature.ts';
+import { queueContract } from './queue-contract.ts';
 
 type Client = ServiceClient<typeof queueContract.methods>;
 

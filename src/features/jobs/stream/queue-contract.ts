@@ -2,12 +2,12 @@
  * The calls to the node that leads the stream in which a job's runs are stored. Workers get runs by long polling. A
  * claim gives a run to a worker, and is identified by its fencing token.
  */
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { JobSchedule } from '../job-schedule.js';
-import type { JobListState } from '../job-states.js';
-import type { RunHead, RunQuery } from '../machine/job-queue.js';
-import type { ClaimLimits } from '../machine/job-rules.js';
-import type { ChangeResult, SentChange } from '../machine/journaled-queue.js';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import type { JobSchedule } from '../job-schedule.ts';
+import type { JobListState } from '../job-states.ts';
+import type { RunHead, RunQuery } from '../machine/job-queue.ts';
+import type { ClaimLimits } from '../machine/job-rules.ts';
+import type { ChangeResult, SentChange } from '../machine/journaled-queue.ts';
 
 interface JobRef {
   readonly job: string;

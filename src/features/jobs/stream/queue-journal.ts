@@ -1,10 +1,10 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { nextTurn } from '../../../base/time/waiting.js';
-import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
-import { EventReader, type HostedStream, type NodeStreams } from '../../../state/streams/api/engine.js';
-import type { RunHead } from '../machine/job-queue.js';
-import { entryToText, findEntry, type JournalEntry, listBodies, readBodies } from '../machine/journal-entry.js';
-import { JournaledQueue } from '../machine/journaled-queue.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { nextTurn } from '../../../base/time/waiting.ts';
+import type { StreamEvent, StreamGap } from '../../../state/streams/api.ts';
+import { EventReader, type HostedStream, type NodeStreams } from '../../../state/streams/api/engine.ts';
+import type { RunHead } from '../machine/job-queue.ts';
+import { entryToText, findEntry, type JournalEntry, listBodies, readBodies } from '../machine/journal-entry.ts';
+import { JournaledQueue } from '../machine/journaled-queue.ts';
 
 const topic = '/scalebus/job';
 /** The metadata of the stream's records, which journal entries do not use. */

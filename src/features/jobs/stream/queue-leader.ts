@@ -7,27 +7,27 @@
  * and the leader then imports those that the registry still has.
  */
 import type { Subscription } from 'rxjs';
-import { ClusterError } from '../../../base/errors.js';
-import { isTransient } from '../../../base/failures.js';
-import { Listeners } from '../../../base/listeners.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
-import { waitFor, waitUntil, within } from '../../../base/time/waiting.js';
-import type { PartialLag } from '../../../host/lags.js';
-import { createExpiryWarning } from '../early-expiry.js';
-import type { JobsDeps } from '../job-deps.js';
-import { checkSchedule } from '../job-schedule.js';
-import type { JobListState } from '../job-states.js';
-import { isEndedState, type RunHead, type RunQuery, toQueueKey } from '../machine/job-queue.js';
-import type { ChangeResult } from '../machine/journaled-queue.js';
-import { readRecentClaims } from '../machine/run-records.js';
-import { WaitingAge } from '../machine/waiting-age.js';
-import { JobBoard } from '../registry/job-board.js';
-import { RegistryRuns } from '../registry/registry-runs.js';
-import { deleteLeftovers, importEnded, importOpen, movedSchedule } from './job-move.js';
-import { type ChangeBatch, cutList, type Poll, type PollResponse } from './queue-contract.js';
-import type { QueueJournal } from './queue-journal.js';
-import { WorkerPolls } from './worker-polls.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.ts';
+import { waitFor, waitUntil, within } from '../../../base/time/waiting.ts';
+import type { PartialLag } from '../../../host/lags.ts';
+import { createExpiryWarning } from '../early-expiry.ts';
+import type { JobsDeps } from '../job-deps.ts';
+import { checkSchedule } from '../job-schedule.ts';
+import type { JobListState } from '../job-states.ts';
+import { isEndedState, type RunHead, type RunQuery, toQueueKey } from '../machine/job-queue.ts';
+import type { ChangeResult } from '../machine/journaled-queue.ts';
+import { readRecentClaims } from '../machine/run-records.ts';
+import { WaitingAge } from '../machine/waiting-age.ts';
+import { JobBoard } from '../registry/job-board.ts';
+import { RegistryRuns } from '../registry/registry-runs.ts';
+import { deleteLeftovers, importEnded, importOpen, movedSchedule } from './job-move.ts';
+import { type ChangeBatch, cutList, type Poll, type PollResponse } from './queue-contract.ts';
+import type { QueueJournal } from './queue-journal.ts';
+import { WorkerPolls } from './worker-polls.ts';
 
 /** Number of open runs at which `start` is rejected. A new leader must read them all before it responds. */
 const openRunsMax = 2_000_000;

@@ -1,13 +1,13 @@
-import { ClusterError } from '../../../base/errors.js';
-import { retryWhile } from '../../../base/time/retry.js';
-import { nextTurn } from '../../../base/time/waiting.js';
-import type { RegistrySession } from '../../../state/registry/api.js';
-import type { RegistryWrite } from '../../../state/registry/api/registry-backend.js';
-import type { ClaimedRun, JobAttempt } from '../job-attempt.js';
-import type { JobContext } from '../job-context.js';
-import { idToKey } from '../job-records.js';
-import type { RunHead } from '../machine/job-queue.js';
-import type { RunChange } from '../machine/run-records.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { retryWhile } from '../../../base/time/retry.ts';
+import { nextTurn } from '../../../base/time/waiting.ts';
+import type { RegistrySession } from '../../../state/registry/api.ts';
+import type { RegistryWrite } from '../../../state/registry/api/registry-backend.ts';
+import type { ClaimedRun, JobAttempt } from '../job-attempt.ts';
+import type { JobContext } from '../job-context.ts';
+import { idToKey } from '../job-records.ts';
+import type { RunHead } from '../machine/job-queue.ts';
+import type { RunChange } from '../machine/run-records.ts';
 
 /** The worker for which runs are claimed. */
 export interface ClaimingWorker {

@@ -1,13 +1,13 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { classifyFailure, type FailureClass, isTransient } from '../../../base/failures.js';
-import { retry } from '../../../base/time/retry.js';
-import { nextTurn, within } from '../../../base/time/waiting.js';
-import type { JobsDeps } from '../job-deps.js';
-import type { JobListState } from '../job-states.js';
-import { isEndedState, type RunHead, type RunQuery } from '../machine/job-queue.js';
-import type { ChangeResult, SentChange } from '../machine/journaled-queue.js';
-import { isEndedRecord, recordToText, type RunChange } from '../machine/run-records.js';
-import { jobToStream, type QueueCall } from './queue-calls.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { classifyFailure, type FailureClass, isTransient } from '../../../base/failures.ts';
+import { retry } from '../../../base/time/retry.ts';
+import { nextTurn, within } from '../../../base/time/waiting.ts';
+import type { JobsDeps } from '../job-deps.ts';
+import type { JobListState } from '../job-states.ts';
+import { isEndedState, type RunHead, type RunQuery } from '../machine/job-queue.ts';
+import type { ChangeResult, SentChange } from '../machine/journaled-queue.ts';
+import { isEndedRecord, recordToText, type RunChange } from '../machine/run-records.ts';
+import { jobToStream, type QueueCall } from './queue-calls.ts';
 
 /** Maximum number of changes and of characters in a batch. The leader applies a call synchronously. */
 const [batchChangesMax, batchSizeMax] = [1000, 512_000];

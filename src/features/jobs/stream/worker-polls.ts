@@ -1,10 +1,10 @@
-import type { Clock } from '../../../base/clock.js';
-import { JobSchedule } from '../job-schedule.js';
-import type { RunHead } from '../machine/job-queue.js';
-import { assignRuns, findAllowance } from '../machine/job-rules.js';
-import type { JournaledQueue } from '../machine/journaled-queue.js';
-import { IsolationTracker } from '../machine/isolation-tracker.js';
-import type { Poll, PollResponse } from './queue-contract.js';
+import type { Clock } from '../../../base/clock.ts';
+import { JobSchedule } from '../job-schedule.ts';
+import type { RunHead } from '../machine/job-queue.ts';
+import { assignRuns, findAllowance } from '../machine/job-rules.ts';
+import type { JournaledQueue } from '../machine/journaled-queue.ts';
+import { IsolationTracker } from '../machine/isolation-tracker.ts';
+import type { Poll, PollResponse } from './queue-contract.ts';
 
 /**
  * Maximum age of a poll that gets new claims. The worker of an older poll may have died since, and a run that is given

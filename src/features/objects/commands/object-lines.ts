@@ -1,7 +1,7 @@
 /** Formats the output of `scalebus objects`. A slot is a group of keys that moves between nodes as a whole. */
 import pc from 'picocolors';
-import { timeToText } from '../../../base/date-text.js';
-import type { ObjectInfo, TypeInfo } from '../object-info.js';
+import { timeToText } from '../../../base/date-text.ts';
+import type { ObjectInfo, TypeInfo } from '../object-info.ts';
 
 /** A type with the node that has reported it. */
 export type TypeRow = TypeInfo & { readonly node: string };

@@ -1,14 +1,14 @@
-import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
-import { ClusterError, withoutCode } from '../../../base/errors.js';
-import { isTransient } from '../../../base/failures.js';
-import { writeBackup } from '../backup-directory.js';
+import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.ts';
+import { ClusterError, withoutCode } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
+import { writeBackup } from '../backup-directory.ts';
 import {
   type NodeCondition,
   invokeOnNode,
   operationsContract,
-} from '../../../host/operations-service/operations-contract.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { listNames } from '../../../host/node-health.js';
+} from '../../../host/operations-service/operations-contract.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { listNames } from '../../../host/node-health.ts';
 
 const pollIntervalMs = 250;
 /**

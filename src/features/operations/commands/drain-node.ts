@@ -1,12 +1,12 @@
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { endsInTime, sleep } from '../../../base/time/waiting.js';
-import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
-import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
-import { fetchCondition } from '../../../host/operations-service/legacy-condition.js';
-import { findDrainObstacles, obstaclesToText } from '../../../host/operations-service/drain-obstacles.js';
-import { invokeOnNode, operationsContract } from '../../../host/operations-service/operations-contract.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { awaitSafeStop, misjudgesPartitions } from './legacy-drain.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { endsInTime, sleep } from '../../../base/time/waiting.ts';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.ts';
+import type { GuestNode, MemberView } from '../../../host/commands/guest-node.ts';
+import { fetchCondition } from '../../../host/operations-service/legacy-condition.ts';
+import { findDrainObstacles, obstaclesToText } from '../../../host/operations-service/drain-obstacles.ts';
+import { invokeOnNode, operationsContract } from '../../../host/operations-service/operations-contract.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { awaitSafeStop, misjudgesPartitions } from './legacy-drain.ts';
 
 const stopMaxMs = 120_000;
 const explainIntervalMs = 3000;

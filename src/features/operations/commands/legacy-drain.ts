@@ -1,8 +1,8 @@
 /** Drains nodes of release 0.2.0, whose own checks never pass in a cluster with partitioned streams. */
-import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { fetchCondition } from '../../../host/operations-service/legacy-condition.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
+import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { fetchCondition } from '../../../host/operations-service/legacy-condition.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
 
 const checkEveryMs = 500;
 

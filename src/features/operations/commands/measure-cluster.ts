@@ -1,14 +1,14 @@
-import { ClusterError } from '../../../base/errors.js';
-import { NodeClock } from '../../../io/nodejs/node-clock.js';
-import { sendMqttLoad } from '../mqtt-load.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { NodeClock } from '../../../io/nodejs/node-clock.ts';
+import { sendMqttLoad } from '../mqtt-load.ts';
 import {
   type LoadRequest,
   type LoadResult,
   invokeOnNode,
   operationsContract,
-} from '../../../host/operations-service/operations-contract.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { readSecretPairs } from '../../../host/commands/read-pairs.js';
+} from '../../../host/operations-service/operations-contract.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { readSecretPairs } from '../../../host/commands/read-pairs.ts';
 
 /** Implements `scalebus bench`. It measures each kind of work with one message in flight, and with many. */
 export async function measureCluster(

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join, relative, sep } from 'node:path';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { type BackupMetadata, metadataFile, sumsFile, writeHashed } from '../backup-directory.js';
-import { isDataPath } from '../copy-cluster.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { type BackupMetadata, metadataFile, sumsFile, writeHashed } from '../backup-directory.ts';
+import { isDataPath } from '../copy-cluster.ts';
 
 /** A file of a node's data directory in a backup. */
 export interface SavedFile {

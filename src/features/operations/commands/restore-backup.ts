@@ -2,22 +2,22 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addressToText, findAddress } from '../../../base/address.js';
-import { ClusterError } from '../../../base/errors.js';
-import { silentLogger } from '../../../base/logger.js';
-import { restoredLabelPrefix } from '../../../base/restored-label.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { readPairs } from '../../../host/commands/read-pairs.js';
-import { listNames } from '../../../host/node-health.js';
-import { writeRestoreNote } from '../../../host/restore-note.js';
-import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
-import { openDataDirectoryAt } from '../../../io/nodejs/node-storage.js';
-import type { DataDirectory } from '../../../io/storage/data-directory.js';
-import { readStoredSlots } from '../../../state/placement/api/read-stored-slots.js';
-import { type NamedVoter, readSavedRegistry, restoreRegistry } from '../../../state/registry/api/restore-registry.js';
-import { writeNewDirectory } from '../backup-directory.js';
-import { type Backup, readBackup } from './read-backup.js';
+import { addressToText, findAddress } from '../../../base/address.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { restoredLabelPrefix } from '../../../base/restored-label.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { readPairs } from '../../../host/commands/read-pairs.ts';
+import { listNames } from '../../../host/node-health.ts';
+import { writeRestoreNote } from '../../../host/restore-note.ts';
+import { noMetrics } from '../../../io/metrics/no-metrics.ts';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.ts';
+import { openDataDirectoryAt } from '../../../io/nodejs/node-storage.ts';
+import type { DataDirectory } from '../../../io/storage/data-directory.ts';
+import { readStoredSlots } from '../../../state/placement/api/read-stored-slots.ts';
+import { type NamedVoter, readSavedRegistry, restoreRegistry } from '../../../state/registry/api/restore-registry.ts';
+import { writeNewDirectory } from '../backup-directory.ts';
+import { type Backup, readBackup } from './read-backup.ts';
 
 /** The arguments and flags of `scalebus restore`. */
 export interface RestoreRequest {

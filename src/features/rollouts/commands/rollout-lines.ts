@@ -1,5 +1,5 @@
-import { escapeControls } from '../../../base/log-text.js';
-import type { RolloutDevice, RolloutStatus } from '../api.js';
+import { escapeControls } from '../../../base/log-text.ts';
+import type { RolloutDevice, RolloutStatus } from '../api.ts';
 
 /** One line with the progress of a rollout. */
 export function statusToLine({ name, version, state, reason, wave, waves, total, devices }: RolloutStatus): string {

@@ -3,8 +3,8 @@
  * device to update, and is open until the update has ended. A check reads the connection state, version and progress of
  * a device. `RolloutMachine` makes the decisions, and its driver does the I/O on the node that leads the rollouts.
  */
-import { utf8Length } from '../../../base/text.js';
-import type { RolloutDeviceState } from '../api/rollout-states.js';
+import { utf8Length } from '../../../base/text.ts';
+import type { RolloutDeviceState } from '../api/rollout-states.ts';
 
 /**
  * The internal state of a row. `replaced` means that a newer rollout has taken over the device. Unlike `skipped`, it is

@@ -2,7 +2,7 @@
  * The settings and the overall state (the "head") of a firmware rollout. A rollout updates devices in stages called
  * waves. Each device gets an order, the message that instructs it to update, which is open until the update has ended.
  */
-import type { RolloutState } from '../api/rollout-states.js';
+import type { RolloutState } from '../api/rollout-states.ts';
 
 /** The message format in which devices receive an order and report their progress. */
 export type FirmwareProtocol = 'json' | 'jetlinks' | 'thingsboard' | 'tasmota' | 'shelly';

@@ -8,11 +8,11 @@
  * it, which is called a pull, and get it in the reply. Delivery can be uncertain, so a row's `has` is `no`, `maybe` or
  * `yes`.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
-import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.js';
-import type { DeviceSnapshot, DeviceQuirks, Progress, SendOutcome } from './firmware-status.js';
-import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
+import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.ts';
+import type { DeviceSnapshot, DeviceQuirks, Progress, SendOutcome } from './firmware-status.ts';
+import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.ts';
 
 /** The machine's view of the clock, the other rollouts and the device protocol. */
 export interface RolloutEnvironment extends DeviceQuirks {

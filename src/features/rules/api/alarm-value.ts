@@ -3,13 +3,13 @@
  * such as `CO2 is 1,864 ppm, above 1,000`. `readings` are the values that this sentence names, each with its current
  * value and its peak. `value` comes from the event of the alarm's last change.
  */
-import { base64ToBytes } from '../../../base/base64.js';
-import { readField } from '../../../base/errors.js';
-import { toJson } from '../../../base/plain-json.js';
-import { bytesToText } from '../../../base/text.js';
-import { pathToKeys } from '../../../base/value-paths.js';
-import { valueAt } from '../../../expression/value-at.js';
-import type { Alarm, AlarmReading } from './rule-state.js';
+import { base64ToBytes } from '../../../base/base64.ts';
+import { readField } from '../../../base/errors.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { bytesToText } from '../../../base/text.ts';
+import { pathToKeys } from '../../../base/value-paths.ts';
+import { valueAt } from '../../../expression/value-at.ts';
+import type { Alarm, AlarmReading } from './rule-state.ts';
 
 /** The fields of an alarm that describe its cause. */
 export type AlarmCause = Pick<Alarm, 'reason' | 'readings' | 'value'> & Partial<Pick<Alarm, 'active'>>;

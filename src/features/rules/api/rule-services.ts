@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import type { RpcApi } from '../../../cluster/rpc/api.js';
-import type { ConnectTls } from '../../../io/tls/tls-options.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { RpcApi } from '../../../cluster/rpc/api.ts';
+import type { ConnectTls } from '../../../io/tls/tls-options.ts';
 
 /**
  * The services of a node that the built-in actions use. In a dry run they only record the calls. Every promise MUST

@@ -3,7 +3,7 @@
  * A key is the result of a rule's `each`, such as a device id, and has its own windows, timers and alarm. An output is
  * what a rule passes to its actions.
  */
-import type { RuleMessage } from '../api.js';
+import type { RuleMessage } from '../api.ts';
 
 /** The outcome of an event. Each event that reaches a rule has exactly one. */
 export type RuleOutcome = 'filtered' | 'throttled' | 'held' | 'late' | 'failed' | 'out';

@@ -3,11 +3,11 @@
  * The attributes are the device's `labels`, `settings`, desired values (`wanted`) and last reported values (`latest`).
  * A message carries them in `facts`.
  */
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { segmentToText, type TopicPattern } from '../../../base/topic.js';
-import { findCapturedName } from '../../devices/api/device-attributes.js';
-import { findName } from '../../devices/api/device-names.js';
-import type { RuleMessage } from '../api.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { segmentToText, type TopicPattern } from '../../../base/topic.ts';
+import { findCapturedName } from '../../devices/api/device-attributes.ts';
+import { findName } from '../../devices/api/device-names.ts';
+import type { RuleMessage } from '../api.ts';
 
 /** The device attributes that expressions can read, with their types for the expression compiler. */
 export const attributeTypes: Readonly<Record<string, string>> = {

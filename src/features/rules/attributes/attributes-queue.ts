@@ -1,16 +1,16 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import { Pending } from '../../../base/pending.js';
-import type { Backoff } from '../../../base/time/backoff.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import { NodeTurn } from '../scheduling/node-turn.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { MemoryAccount } from '../quota/tenant-quota.js';
-import type { DeviceAttributesSnapshot } from './known-device.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import { Pending } from '../../../base/pending.ts';
+import type { Backoff } from '../../../base/time/backoff.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.ts';
+import { NodeTurn } from '../scheduling/node-turn.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { MemoryAccount } from '../quota/tenant-quota.ts';
+import type { DeviceAttributesSnapshot } from './known-device.ts';
 
 export interface AttributesQueueDeps {
   readonly clock: Clock;

@@ -1,14 +1,14 @@
-import type { Clock } from '../../../base/clock.js';
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import { readField } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
-import { copyText } from '../../../base/text.js';
-import { nextTurn, sleep } from '../../../base/time/waiting.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { LastValue } from '../../devices/api/device-attributes.js';
-import type { ReportOrder } from '../../devices/api/machine/report-order.js';
-import type { MemoryAccount } from '../quota/tenant-quota.js';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import { readField } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { copyText } from '../../../base/text.ts';
+import { nextTurn, sleep } from '../../../base/time/waiting.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { LastValue } from '../../devices/api/device-attributes.ts';
+import type { ReportOrder } from '../../devices/api/machine/report-order.ts';
+import type { MemoryAccount } from '../quota/tenant-quota.ts';
 import {
   findReportMs,
   type DeviceAttributesSnapshot,
@@ -17,7 +17,7 @@ import {
   reportToValues,
   toAttributesSnapshot,
   estimateSnapshotBytes,
-} from './known-device.js';
+} from './known-device.ts';
 
 /** Reads from the device directory. Each promise MUST settle in a bounded time. */
 export interface AttributesSource {

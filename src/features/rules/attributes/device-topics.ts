@@ -3,13 +3,13 @@
  * that its patterns select. The names can differ: a tenant's rule sees products without the tenant's prefix, and the
  * topics of a device behind an edge (a remote node or cluster) begin with the prefix of that edge.
  */
-import { findTenant, toOwnName } from '../../../base/tenant-names.js';
-import { segmentToText, type TopicPattern } from '../../../base/topic.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { DeviceInfo } from '../../devices/api.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import { deviceTopic } from '../../devices/api/device-topic.js';
-import { findReportPattern, reportEnd } from './attribute-names.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import { segmentToText, type TopicPattern } from '../../../base/topic.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { DeviceInfo } from '../../devices/api.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import { deviceTopic } from '../../devices/api/device-topic.ts';
+import { findReportPattern, reportEnd } from './attribute-names.ts';
 
 /** A device, as it is named in the events of a rule. */
 export interface VisibleDevice {

@@ -1,6 +1,6 @@
-import { readField } from '../../../base/errors.js';
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import type { DeviceInfo, DeviceWanted } from '../../devices/api.js';
+import { readField } from '../../../base/errors.ts';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import type { DeviceInfo, DeviceWanted } from '../../devices/api.ts';
 import {
   findGoodValues,
   isSmall,
@@ -8,12 +8,12 @@ import {
   mergeActivity,
   propertiesMax,
   toLastValue,
-} from '../../devices/api/device-attributes.js';
-import type { ProductModel } from '../../devices/api/product.js';
-import type { ReportOrder } from '../../devices/api/machine/report-order.js';
-import type { RuleMessage } from '../api.js';
-import { textToValue } from '../cluster/text-to-value.js';
-import { reportEnd } from './attribute-names.js';
+} from '../../devices/api/device-attributes.ts';
+import type { ProductModel } from '../../devices/api/product.ts';
+import type { ReportOrder } from '../../devices/api/machine/report-order.ts';
+import type { RuleMessage } from '../api.ts';
+import { textToValue } from '../cluster/text-to-value.ts';
+import { reportEnd } from './attribute-names.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,7 +1,7 @@
-import type { TopicPattern } from '../../../base/topic.js';
-import type { ReportError, SourcePosition } from '../../../expression/api.js';
-import type { OptionalAttributes } from '../../../expression/expression-compiler.js';
-import { attributeTypes, findReportPattern } from './attribute-names.js';
+import type { TopicPattern } from '../../../base/topic.ts';
+import type { ReportError, SourcePosition } from '../../../expression/api.ts';
+import type { OptionalAttributes } from '../../../expression/expression-compiler.ts';
+import { attributeTypes, findReportPattern } from './attribute-names.ts';
 
 /** The device attributes that a rule reads. */
 export interface AttributesPlan {

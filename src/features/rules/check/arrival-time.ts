@@ -3,9 +3,9 @@
  * send their own timestamps, late readings then produce other windows and alarms than the history shows.
  */
 import type { ParsedNode } from 'yaml';
-import { parseYaml } from '../../../config/yaml.js';
-import { segmentToText } from '../../../base/topic.js';
-import { findChild, itemsOf, textOf } from '../fields/yaml-nodes.js';
+import { parseYaml } from '../../../config/yaml.ts';
+import { segmentToText } from '../../../base/topic.ts';
+import { findChild, itemsOf, textOf } from '../fields/yaml-nodes.ts';
 
 /**
  * Takes the YAML of a rule. If its results depend on time and it uses the arrival time of events, returns the products

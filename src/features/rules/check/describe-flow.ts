@@ -1,11 +1,11 @@
 import { isMap, isSeq, type ParsedNode } from 'yaml';
-import { simplify } from '../../../config/similar-names.js';
-import { parseYaml } from '../../../config/yaml.js';
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import type { RuleSteps } from '../api.js';
-import { flowFields } from '../flow/flow-reader.js';
-import type { FlowBox, RuleFlow } from '../rule-view.js';
-import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
+import { simplify } from '../../../config/similar-names.ts';
+import { parseYaml } from '../../../config/yaml.ts';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import type { RuleSteps } from '../api.ts';
+import { flowFields } from '../flow/flow-reader.ts';
+import type { FlowBox, RuleFlow } from '../rule-view.ts';
+import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.ts';
 
 /**
  * Builds the diagram that the console draws for a rule, from the YAML of a valid rule. Each top-level field becomes a

@@ -1,8 +1,8 @@
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 import { isScalar, type ParsedNode } from 'yaml';
-import { toJson } from '../../../base/plain-json.js';
-import type { RuleMessage, RuleValue } from '../api.js';
-import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
+import { toJson } from '../../../base/plain-json.ts';
+import type { RuleMessage, RuleValue } from '../api.ts';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.ts';
 
 /**
  * Returns the part of a condition that is false for a message, with its values: `29 > 30`. Returns `undefined` if the

@@ -1,5 +1,5 @@
 import { isMap, isScalar, isSeq, type ParsedNode } from 'yaml';
-import { findSpelling } from '../../../config/similar-names.js';
+import { findSpelling } from '../../../config/similar-names.ts';
 
 /** A valid example value for each field of a rule or a step. */
 export const fieldExamples: Readonly<Record<string, string>> = {

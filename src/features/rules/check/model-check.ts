@@ -1,11 +1,11 @@
 import type { ParsedNode } from 'yaml';
-import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import { segmentToText } from '../../../base/topic.js';
-import type { ProductModel, ThingModel, ValueModel } from '../../devices/api/product.js';
-import type { ReportError, SourcePosition } from '../../../expression/api.js';
-import { suggestName } from '../../../config/similar-names.js';
-import { findChild, itemsOf, pairsOf, positionIn, scalarsOf, textOf } from '../fields/yaml-nodes.js';
+import { parseYaml, type YamlDocument } from '../../../config/yaml.ts';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import { segmentToText } from '../../../base/topic.ts';
+import type { ProductModel, ThingModel, ValueModel } from '../../devices/api/product.ts';
+import type { ReportError, SourcePosition } from '../../../expression/api.ts';
+import { suggestName } from '../../../config/similar-names.ts';
+import { findChild, itemsOf, pairsOf, positionIn, scalarsOf, textOf } from '../fields/yaml-nodes.ts';
 
 /** Finds the model of a product. */
 export type FindModel = (product: string) => (ThingModel & Pick<ProductModel, 'settings'>) | undefined;

@@ -4,20 +4,20 @@
  * can silently stop working. `followProducts` finds such rules when the product is applied, and `watchCompatibility`
  * reports the mismatch for a rule that is running.
  */
-import { withYaml } from '../../../config/yaml.js';
-import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import { finishWithPauses } from '../../../base/time/slices.js';
-import { createSharedYield, createYield } from '../../../base/time/turns.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { perNode } from '../../../host/host-of.js';
-import type { ResourceDocument, ResourceKind } from '../../../host/resource-kind.js';
-import { productsOf } from '../../devices/api/node-products.js';
-import { readProductDocument } from '../../devices/api/product-document.js';
-import type { ThingModel } from '../../devices/api/product.js';
-import { listTimedByProfiles } from '../../devices/api/timed-products.js';
-import { findModelMismatch } from './model-check.js';
-import { findArrivalWarning, listArrivalProducts } from './arrival-time.js';
+import { withYaml } from '../../../config/yaml.ts';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import { finishWithPauses } from '../../../base/time/slices.ts';
+import { createSharedYield, createYield } from '../../../base/time/turns.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { perNode } from '../../../host/host-of.ts';
+import type { ResourceDocument, ResourceKind } from '../../../host/resource-kind.ts';
+import { productsOf } from '../../devices/api/node-products.ts';
+import { readProductDocument } from '../../devices/api/product-document.ts';
+import type { ThingModel } from '../../devices/api/product.ts';
+import { listTimedByProfiles } from '../../devices/api/timed-products.ts';
+import { findModelMismatch } from './model-check.ts';
+import { findArrivalWarning, listArrivalProducts } from './arrival-time.ts';
 
 /**
  * Serializes the checks of a node. A product change can affect thousands of rules, which must not all be parsed in one

@@ -1,4 +1,4 @@
-import { matchesPattern, topicToSegments } from '../../../base/topic.js';
+import { matchesPattern, topicToSegments } from '../../../base/topic.ts';
 
 /**
  * Returns a hint for the author of a rule that seems to do nothing, such as a likely mistake in a topic. `from` has the

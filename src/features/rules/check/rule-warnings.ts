@@ -1,14 +1,14 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import type { ParsedNode } from 'yaml';
-import type { TopicPattern } from '../../../base/topic.js';
-import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
-import { collectNames } from '../../../expression/fast-expression.js';
-import { textToValue } from '../cluster/text-to-value.js';
-import { findProducts } from '../attributes/device-topics.js';
-import { findChild, scalarsOf, textOf } from '../fields/yaml-nodes.js';
-import type { RulePlan } from '../machine/rule-plan.js';
-import { isSatisfiable, type Constraint } from './is-satisfiable.js';
-import type { FindModel } from './model-check.js';
+import type { TopicPattern } from '../../../base/topic.ts';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.ts';
+import { collectNames } from '../../../expression/fast-expression.ts';
+import { textToValue } from '../cluster/text-to-value.ts';
+import { findProducts } from '../attributes/device-topics.ts';
+import { findChild, scalarsOf, textOf } from '../fields/yaml-nodes.ts';
+import type { RulePlan } from '../machine/rule-plan.ts';
+import { isSatisfiable, type Constraint } from './is-satisfiable.ts';
+import type { FindModel } from './model-check.ts';
 
 /** A rule that was parsed without errors. */
 export interface ParsedRule {

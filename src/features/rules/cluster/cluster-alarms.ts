@@ -3,17 +3,17 @@
  * such as a device id. Its keys are hashed into slots, and each slot is owned by one node, so a list queries all nodes
  * and merges their responses. A slot that is moving between nodes can be missing from the responses, or appear twice.
  */
-import { ClusterError, readField } from '../../../base/errors.js';
-import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { findStringField, readAlarmRequest } from '../state/alarm-requests.js';
-import type { OwnAlarms } from '../state/own-alarms.js';
-import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { callWire } from '../../../host/operations/call-nodes.js';
-import { withEdgeAlarms } from '../edges/with-edge-alarms.js';
-import { mutesWire, muteWire, unmuteWire } from '../mutes/mutes-contract.js';
-import { type AlarmCommand, peersContract } from './peers-contract.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { findStringField, readAlarmRequest } from '../state/alarm-requests.ts';
+import type { OwnAlarms } from '../state/own-alarms.ts';
+import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { callWire } from '../../../host/operations/call-nodes.ts';
+import { withEdgeAlarms } from '../edges/with-edge-alarms.ts';
+import { mutesWire, muteWire, unmuteWire } from '../mutes/mutes-contract.ts';
+import { type AlarmCommand, peersContract } from './peers-contract.ts';
 
 type AlarmsNode = Parameters<typeof clusterAlarms>[0];
 

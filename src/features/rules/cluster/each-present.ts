@@ -6,39 +6,39 @@
  * Each topic is returned as a `PresentTopic`. Its `read` returns the current value (`whole`), and the events from which
  * that value is merged, newest first (`parts`). Only the latest values of a device can come from several events.
  */
-import { busRootOf, findTenant, mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
+import { busRootOf, findTenant, mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
 import {
   matchesPattern,
   parsePattern,
   segmentToText,
   type TopicPattern,
   topicToSegments,
-} from '../../../base/topic.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { callWire, nodesOf } from '../../../host/operations/call-nodes.js';
-import { findBusTopic } from '../../../io/mqtt/machine/topic-map.js';
-import { eachRetained } from '../../broker/api/each-retained.js';
+} from '../../../base/topic.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { callWire, nodesOf } from '../../../host/operations/call-nodes.ts';
+import { findBusTopic } from '../../../io/mqtt/machine/topic-map.ts';
+import { eachRetained } from '../../broker/api/each-retained.ts';
 import {
   eachPageOfDevices,
   findOwnRow,
   hasDirectory,
   readLatest,
   stateTopic,
-} from '../../devices/api/device-attributes.js';
-import { nameToRef, refToName } from '../../devices/api/device-names.js';
-import { reportTopic } from '../../devices/api/device-topic.js';
+} from '../../devices/api/device-attributes.ts';
+import { nameToRef, refToName } from '../../devices/api/device-names.ts';
+import { reportTopic } from '../../devices/api/device-topic.ts';
 import {
   isOlderValue,
   type OrderedValues,
   orderHeader,
   orderToHeader,
-} from '../../devices/api/machine/report-order.js';
-import { productsOf } from '../../devices/api/node-products.js';
-import type { DeviceInfo } from '../../devices/api.js';
-import { catchingUpWire, edgesService, edgeStateTopic, listEdgesWire, toStateEvent } from '../../edge/api/edge-info.js';
-import { toAttributesSnapshot } from '../attributes/known-device.js';
-import type { PresentConnection, PresentEvent, PresentTopic, PresentValue } from '../state/rule-host.js';
+} from '../../devices/api/machine/report-order.ts';
+import { productsOf } from '../../devices/api/node-products.ts';
+import type { DeviceInfo } from '../../devices/api.ts';
+import { catchingUpWire, edgesService, edgeStateTopic, listEdgesWire, toStateEvent } from '../../edge/api/edge-info.ts';
+import { toAttributesSnapshot } from '../attributes/known-device.ts';
+import type { PresentConnection, PresentEvent, PresentTopic, PresentValue } from '../state/rule-host.ts';
 
 /**
  * Maximum number of selectors in a directory query, which compares each device with each selector. With more, all

@@ -1,11 +1,11 @@
 import { dirname, resolve } from 'node:path';
-import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
-import type { RuleHost } from '../state/rule-host.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
-import type { HostParts } from '../../../host/host-parts.js';
-import { readTable } from './rule-tables.js';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
+import type { RuleHost } from '../state/rule-host.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.ts';
+import { WatchedFiles } from '../../../io/nodejs/watched-files.ts';
+import type { HostParts } from '../../../host/host-parts.ts';
+import { readTable } from './rule-tables.ts';
 
 let codec: Codec | undefined;
 

@@ -1,16 +1,16 @@
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf, perNode } from '../../../host/host-of.js';
-import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import { findStateName, readCompleteInfo, toLastValue } from '../../devices/api/device-attributes.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import { loadDevices } from '../../devices/api/directory.js';
-import { productsOf } from '../../devices/api/node-products.js';
-import { DeviceCache, type AttributesLease } from '../attributes/device-cache.js';
-import type { TenantQuota } from '../quota/tenant-quota.js';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf, perNode } from '../../../host/host-of.ts';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.ts';
+import { findStateName, readCompleteInfo, toLastValue } from '../../devices/api/device-attributes.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import { loadDevices } from '../../devices/api/directory.ts';
+import { productsOf } from '../../devices/api/node-products.ts';
+import { DeviceCache, type AttributesLease } from '../attributes/device-cache.ts';
+import type { TenantQuota } from '../quota/tenant-quota.ts';
 
 /** Returns the device attribute caches of a node. They are created for the first rule that reads device attributes. */
 export const nodeAttributesOf = perNode('facts of devices', (node) => new NodeAttributes(node));

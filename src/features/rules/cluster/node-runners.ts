@@ -3,38 +3,38 @@
  * `startRunner` gives it the node's real bus, actions and `RuleHost` (devices, tables, maps and replicated state), and
  * registers its metrics and its rules with the service `scalebus.rules`.
  */
-import { beginOutsideCalls, outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import type { RuleExtensions } from '../api.js';
-import type { CompiledRule } from '../rule-reader.js';
-import { RuleRunner } from '../rule-runner.js';
-import type { RuleRunnerOptions, RuleStats } from '../runner-options.js';
-import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.js';
-import { replicationFactorOf } from '../../../host/replication-factor.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
-import { actionServicesOf } from './action-services.js';
-import { createDeviceFeed } from '../totals/device-feed.js';
-import { listCurrentTopics, listEdgesCatchingUp, readReports } from './each-present.js';
-import { createLocalHost } from './local-host.js';
-import { nodeAttributesOf } from './node-attributes.js';
-import type { TenantQuota } from '../quota/tenant-quota.js';
-import { joinRuleCluster } from './rule-cluster.js';
-import { serveRules } from './rule-service.js';
-import { healthOf } from '../../../host/node-health.js';
-import { lagsOf } from '../../../host/lags.js';
-import { perNode } from '../../../host/host-of.js';
-import { runningRulesOf } from '../../../host/running-rules.js';
-import { durablePublisherOf, nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import { toClusterName } from '../../../base/tenant-names.js';
-import { logRuleFailure } from '../../devices/api/device-attributes.js';
-import { findRemovals } from '../../devices/api/find-removals.js';
-import { historyNotesOf } from '../../devices/api/history-notes.js';
-import { productsOf } from '../../devices/api/node-products.js';
-import { shared } from '../../shared/feature.js';
-import { toTenantDeps } from './tenant-rules.js';
-import { receiversOf } from '../receivers/node-receivers.js';
-import { ruleMetrics } from './rule-metrics.js';
-import { uptimeOf } from '../../devices/api/uptime.js';
+import { beginOutsideCalls, outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import type { RuleExtensions } from '../api.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import { RuleRunner } from '../rule-runner.ts';
+import type { RuleRunnerOptions, RuleStats } from '../runner-options.ts';
+import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.ts';
+import { replicationFactorOf } from '../../../host/replication-factor.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.ts';
+import { actionServicesOf } from './action-services.ts';
+import { createDeviceFeed } from '../totals/device-feed.ts';
+import { listCurrentTopics, listEdgesCatchingUp, readReports } from './each-present.ts';
+import { createLocalHost } from './local-host.ts';
+import { nodeAttributesOf } from './node-attributes.ts';
+import type { TenantQuota } from '../quota/tenant-quota.ts';
+import { joinRuleCluster } from './rule-cluster.ts';
+import { serveRules } from './rule-service.ts';
+import { healthOf } from '../../../host/node-health.ts';
+import { lagsOf } from '../../../host/lags.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { runningRulesOf } from '../../../host/running-rules.ts';
+import { durablePublisherOf, nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { toClusterName } from '../../../base/tenant-names.ts';
+import { logRuleFailure } from '../../devices/api/device-attributes.ts';
+import { findRemovals } from '../../devices/api/find-removals.ts';
+import { historyNotesOf } from '../../devices/api/history-notes.ts';
+import { productsOf } from '../../devices/api/node-products.ts';
+import { shared } from '../../shared/feature.ts';
+import { toTenantDeps } from './tenant-rules.ts';
+import { receiversOf } from '../receivers/node-receivers.ts';
+import { ruleMetrics } from './rule-metrics.ts';
+import { uptimeOf } from '../../devices/api/uptime.ts';
 
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {

@@ -1,10 +1,10 @@
 import type { Subscription } from 'rxjs';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { hashText } from '../../../base/hash.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { peersContract } from './peers-contract.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { peersContract } from './peers-contract.ts';
 
 const measureIntervalMs = 30_000;
 /** Timeout of a clock query. A slower response gives too inaccurate an offset. */

@@ -1,13 +1,13 @@
 import type { Subscription } from 'rxjs';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { AdaptiveTimeout } from '../../../base/time/adaptive-timeout.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { Placement } from '../../../state/placement/api.js';
-import type { ChangeQueryResult } from '../state/change-queries.js';
-import type { RuleQueries } from '../state/rule-host.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { AdaptiveTimeout } from '../../../base/time/adaptive-timeout.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { Placement } from '../../../state/placement/api.ts';
+import type { ChangeQueryResult } from '../state/change-queries.ts';
+import type { RuleQueries } from '../state/rule-host.ts';
 
 /** Nodes of earlier releases do not have this service. */
 const changesContract = defineService('scalebus.rule-changes', {

@@ -1,7 +1,7 @@
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { MuteRecord } from '../mutes/mute-table.js';
-import type { OwnAlarms } from '../state/own-alarms.js';
-import type { Alarm, AlarmQuery, AlarmRequest } from '../api/rule-state.js';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import type { MuteRecord } from '../mutes/mute-table.ts';
+import type { OwnAlarms } from '../state/own-alarms.ts';
+import type { Alarm, AlarmQuery, AlarmRequest } from '../api/rule-state.ts';
 
 /** A request to acknowledge or clear an alarm. `wish` selects the action. */
 export type AlarmCommand = AlarmRequest & { readonly wish: 'acknowledge' | 'clear' };

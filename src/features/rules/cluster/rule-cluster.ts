@@ -1,19 +1,19 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { every } from '../../../base/time/every.js';
-import { waitUntil } from '../../../base/time/waiting.js';
-import type { RuleRunner } from '../rule-runner.js';
-import type { KeyedRule } from '../state/keyed-rule.js';
-import { type OwnAlarms, PageSize } from '../state/own-alarms.js';
-import type { RuleCluster } from '../state/rule-host.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { SharedMutes } from '../mutes/shared-mutes.js';
-import { readQuery, readAlarmCommand } from './cluster-alarms.js';
-import { heldEventsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
-import { PeerQueries } from './peer-queries.js';
-import { peersContract } from './peers-contract.js';
-import { serveAlarms } from './serve-alarms.js';
-import { placementOf } from '../../../state/placement/feature.js';
-import { retainedRecordsOf } from '../../../state/placement/api/retained-records.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { every } from '../../../base/time/every.ts';
+import { waitUntil } from '../../../base/time/waiting.ts';
+import type { RuleRunner } from '../rule-runner.ts';
+import type { KeyedRule } from '../state/keyed-rule.ts';
+import { type OwnAlarms, PageSize } from '../state/own-alarms.ts';
+import type { RuleCluster } from '../state/rule-host.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { SharedMutes } from '../mutes/shared-mutes.ts';
+import { readQuery, readAlarmCommand } from './cluster-alarms.ts';
+import { heldEventsTag, nameToClockId, PeerClocks } from './peer-clocks.ts';
+import { PeerQueries } from './peer-queries.ts';
+import { peersContract } from './peers-contract.ts';
+import { serveAlarms } from './serve-alarms.ts';
+import { placementOf } from '../../../state/placement/feature.ts';
+import { retainedRecordsOf } from '../../../state/placement/api/retained-records.ts';
 
 /**
  * Number of slots per rule. A slot is a subset of the rule's keys that has one owner and moves between nodes as a

@@ -2,9 +2,9 @@
  * The requests and responses of the service `scalebus.rules`, with which the console and the command line list,
  * inspect, check and try rules.
  */
-import type { RuleFault } from '../rule-file-error.js';
-import type { RuleActivity, RuleFlow, DryRunDevice, DryRunEvent } from '../rule-view.js';
-import type { RuleKeyInfo } from '../api/rule-state.js';
+import type { RuleFault } from '../rule-file-error.ts';
+import type { RuleActivity, RuleFlow, DryRunDevice, DryRunEvent } from '../rule-view.ts';
+import type { RuleKeyInfo } from '../api/rule-state.ts';
 
 /** A rule with the sum of its counters on all nodes. */
 export interface RuleRow {

@@ -6,22 +6,22 @@
  * `here: true`, and combines their responses. With `here`, a node responds only for itself.
  */
 import { Observable } from 'rxjs/internal/Observable';
-import { withOverflow } from '../../../cluster/rpc/sources.js';
-import { findYamlLimits } from '../../../config/yaml-limits.js';
-import { withYaml } from '../../../config/yaml.js';
-import { CancelSource, type CancelToken } from '../../../base/cancel.js';
-import { after as later } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { checkFlag, checkInteger, optionError } from '../../../base/option-checks.js';
-import { findHint } from '../check/rule-hints.js';
-import { finishWithPauses, type Sliced } from '../../../base/time/slices.js';
-import { createYield } from '../../../base/time/turns.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import { compileRulesInSlices, resourceFields, type RuleSource } from '../rule-compiler.js';
-import type { RuleActivity } from '../rule-view.js';
-import { cancelOf } from '../../../cluster/rpc/cancel-of.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { createLocalHost } from './local-host.js';
+import { withOverflow } from '../../../cluster/rpc/sources.ts';
+import { findYamlLimits } from '../../../config/yaml-limits.ts';
+import { withYaml } from '../../../config/yaml.ts';
+import { CancelSource, type CancelToken } from '../../../base/cancel.ts';
+import { after as later } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { checkFlag, checkInteger, optionError } from '../../../base/option-checks.ts';
+import { findHint } from '../check/rule-hints.ts';
+import { finishWithPauses, type Sliced } from '../../../base/time/slices.ts';
+import { createYield } from '../../../base/time/turns.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import { compileRulesInSlices, resourceFields, type RuleSource } from '../rule-compiler.ts';
+import type { RuleActivity } from '../rule-view.ts';
+import { cancelOf } from '../../../cluster/rpc/cancel-of.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { createLocalHost } from './local-host.ts';
 import {
   type RuleCheck,
   type RuleInfo,
@@ -30,16 +30,16 @@ import {
   type ServedRow,
   type DryRunRequest,
   type TrialResult,
-} from './rule-results.js';
-import { ruleContract } from '../operations.js';
-import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
-import { runDryRun } from '../dry-run/rule-dry-run.js';
-import { readDryRunDevices } from '../dry-run/dry-run-devices.js';
-import { readDryRunEvent } from '../dry-run/dry-run-event.js';
-import { type HeapPool, HeapShare } from '../fields/rule-weight.js';
-import { hostOf, perNode } from '../../../host/host-of.js';
-import type { PastRequest, PastResult } from '../dry-run/past-results.js';
-import { hiddenPlaceholder } from '../../../state/resources/api/hide-secrets.js';
+} from './rule-results.ts';
+import { ruleContract } from '../operations.ts';
+import { ServedRules, shortenActivity, unknownRule } from './served-rules.ts';
+import { runDryRun } from '../dry-run/rule-dry-run.ts';
+import { readDryRunDevices } from '../dry-run/dry-run-devices.ts';
+import { readDryRunEvent } from '../dry-run/dry-run-event.ts';
+import { type HeapPool, HeapShare } from '../fields/rule-weight.ts';
+import { hostOf, perNode } from '../../../host/host-of.ts';
+import type { PastRequest, PastResult } from '../dry-run/past-results.ts';
+import { hiddenPlaceholder } from '../../../state/resources/api/hide-secrets.ts';
 
 /** Returns the `ServedRules` of a node. The first call registers the service `scalebus.rules`. */
 export const serveRules = perNode('service of rules', (node): ServedRules => {
@@ -53,7 +53,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
   const readInfo = (name: string): Promise<RuleInfo> => gatherInfo(node, { name });
   // Runs a rule over the stored history. `storesReadings` also stores the readings that it publishes.
   const runPast = async (request: PastRequest, cancel: CancelToken, storesReadings: boolean): Promise<PastResult> => {
-    const { servePast } = await import('../dry-run/serve-past.js');
+    const { servePast } = await import('../dry-run/serve-past.ts');
     return withHeap(pool, (heap) =>
       servePast(
         {

@@ -1,6 +1,6 @@
 import { parse } from 'csv-parse/sync';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { textToValue } from './text-to-value.js';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { textToValue } from './text-to-value.ts';
 
 const rowsMax = 100_000;
 const lengthMax = 16 * 1024 * 1024;

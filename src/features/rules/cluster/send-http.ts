@@ -1,10 +1,10 @@
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { parseJson } from '../../../base/parse-json.js';
-import type { TurnBudget } from '../../../base/time/turn-budget.js';
-import { isTextResponse } from '../../../io/http-client/response-text.js';
-import { type HttpResponse as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
-import type { HttpResponse, HttpRequest } from '../api/rule-services.js';
-import { findSystemCode } from '../../../io/transport/transport-errors.js';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { parseJson } from '../../../base/parse-json.ts';
+import type { TurnBudget } from '../../../base/time/turn-budget.ts';
+import { isTextResponse } from '../../../io/http-client/response-text.ts';
+import { type HttpResponse as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.ts';
+import type { HttpResponse, HttpRequest } from '../api/rule-services.ts';
+import { findSystemCode } from '../../../io/transport/transport-errors.ts';
 
 const client = new HttpClient({ responseBytesMax: 1_048_576 });
 

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { Socket } from 'node:net';
 import { domainToASCII } from 'node:url';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { loadPeer } from '../../../io/nodejs/optional-peers.js';
-import type { Mail } from '../api/rule-services.js';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { loadPeer } from '../../../io/nodejs/optional-peers.ts';
+import type { Mail } from '../api/rule-services.ts';
 
 /**
  * Sends a mail over a new connection, and calls `onWritten` when only the server's confirmation is outstanding. Rejects

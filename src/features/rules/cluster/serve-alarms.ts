@@ -1,11 +1,11 @@
-import { perNode } from '../../../host/host-of.js';
-import { placementOf } from '../../../state/placement/feature.js';
-import { withEdgeAlarms } from '../edges/with-edge-alarms.js';
-import { alarmsContract } from '../operations.js';
-import { addDeliveries } from '../receivers/add-deliveries.js';
-import { receiversOf } from '../receivers/node-receivers.js';
-import { activeAlarms } from './cluster-alarms.js';
-import { peersContract } from './peers-contract.js';
+import { perNode } from '../../../host/host-of.ts';
+import { placementOf } from '../../../state/placement/feature.ts';
+import { withEdgeAlarms } from '../edges/with-edge-alarms.ts';
+import { alarmsContract } from '../operations.ts';
+import { addDeliveries } from '../receivers/add-deliveries.ts';
+import { receiversOf } from '../receivers/node-receivers.ts';
+import { activeAlarms } from './cluster-alarms.ts';
+import { peersContract } from './peers-contract.ts';
 
 /**
  * Registers the service that lists, acknowledges and clears alarms, once per node. A node does that when it runs a rule

@@ -1,7 +1,7 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { WindowLimit } from '../../../base/time/rate-limit.js';
-import type { RuleActivity } from '../rule-view.js';
-import type { OfferActivity } from './watch-rule.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { WindowLimit } from '../../../base/time/rate-limit.ts';
+import type { RuleActivity } from '../rule-view.ts';
+import type { OfferActivity } from './watch-rule.ts';
 
 /**
  * Limits the rate of a tap, which is the live trace of a rule in `scalebus rule tap` and the console. A busy rule

@@ -1,15 +1,15 @@
-import { defaultRuleBytes } from '../../../cluster/access/tenant.js';
-import { LimitedLog } from '../../../base/limited-log.js';
-import { onGrid } from '../../../base/time/grid.js';
-import { Budget } from '../../../expression/budget.js';
-import { healthOf } from '../../../host/node-health.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { perNode } from '../../../host/host-of.js';
-import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
-import { TenantQuota } from '../quota/tenant-quota.js';
-import { tenantRequestsOf } from '../quota/tenant-requests.js';
-import { findStuckTargets } from '../step-retries.js';
-import { ruleMetrics } from './rule-metrics.js';
+import { defaultRuleBytes } from '../../../cluster/access/tenant.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import { onGrid } from '../../../base/time/grid.ts';
+import { Budget } from '../../../expression/budget.ts';
+import { healthOf } from '../../../host/node-health.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.ts';
+import { TenantQuota } from '../quota/tenant-quota.ts';
+import { tenantRequestsOf } from '../quota/tenant-requests.ts';
+import { findStuckTargets } from '../step-retries.ts';
+import { ruleMetrics } from './rule-metrics.ts';
 
 interface Watch {
   readonly stop: () => void;

@@ -4,22 +4,22 @@
  * (`boiler` becomes the cluster name `tenant--acme.boiler`), requests reach only allowed servers, and services,
  * bridges, shared maps and the node's secrets are refused.
  */
-import type { Access } from '../../../cluster/access/api.js';
+import type { Access } from '../../../cluster/access/api.ts';
 import {
   findOwnTopic,
   toClusterPatterns,
   toClusterTopic,
   toPublishedTopic,
   toTenantBus,
-} from '../../../cluster/access/tenant-bus.js';
-import { ClusterError } from '../../../base/errors.js';
-import { toClusterName } from '../../../base/tenant-names.js';
-import type { RuleServices } from '../api/rule-services.js';
-import type { RuleRunnerDeps, RuleSinks } from '../runner-options.js';
-import { meterDeliveries } from '../quota/metered-deliveries.js';
-import { type LimitedRequest, tenantRequestsOf } from '../quota/tenant-requests.js';
-import type { RuleHost } from '../state/rule-host.js';
-import { repeatLimitMap } from '../steps/repeat-limit.js';
+} from '../../../cluster/access/tenant-bus.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { toClusterName } from '../../../base/tenant-names.ts';
+import type { RuleServices } from '../api/rule-services.ts';
+import type { RuleRunnerDeps, RuleSinks } from '../runner-options.ts';
+import { meterDeliveries } from '../quota/metered-deliveries.ts';
+import { type LimitedRequest, tenantRequestsOf } from '../quota/tenant-requests.ts';
+import type { RuleHost } from '../state/rule-host.ts';
+import { repeatLimitMap } from '../steps/repeat-limit.ts';
 
 /** The dependencies of the operator's rules on a node. */
 type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly host: RuleHost };

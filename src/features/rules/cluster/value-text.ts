@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
-import { isPlainObject } from '../../../base/data.js';
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import { toJson } from '../../../base/plain-json.js';
-import { bytesToText } from '../../../base/text.js';
+import { isPlainObject } from '../../../base/data.ts';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { bytesToText } from '../../../base/text.ts';
 
 /** Formats the value of an event for display: as JSON, or as the text of a payload. */
 export function valueToText(value: unknown): string {

@@ -1,9 +1,9 @@
-import type { Clock } from '../../../base/clock.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { RuleRunner } from '../rule-runner.js';
-import type { RuleActivity } from '../rule-view.js';
-import type { StepReport } from '../api/rule-services.js';
-import type { RuleTrace } from '../api/rule-state.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { RuleRunner } from '../rule-runner.ts';
+import type { RuleActivity } from '../rule-view.ts';
+import type { StepReport } from '../api/rule-services.ts';
+import type { RuleTrace } from '../api/rule-state.ts';
 
 /** Where the activity of a rule comes from. */
 export interface RuleSources {

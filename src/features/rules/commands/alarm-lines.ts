@@ -1,9 +1,9 @@
 import pc from 'picocolors';
-import { timeToText } from '../../../base/date-text.js';
-import { toJson } from '../../../base/plain-json.js';
-import { addsToReason, findReasonText, findValueText, namesAcknowledger } from '../api/alarm-value.js';
-import type { Alarm, AlarmDelivery, Mute, ReceiverInfo } from '../api/rule-state.js';
-import { escapeControls } from '../../../base/log-text.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { addsToReason, findReasonText, findValueText, namesAcknowledger } from '../api/alarm-value.ts';
+import type { Alarm, AlarmDelivery, Mute, ReceiverInfo } from '../api/rule-state.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 
 /** Formats an alarm for the terminal, with one further line per delivery. */
 export function alarmToLine(alarm: Alarm, displayName?: string): string {

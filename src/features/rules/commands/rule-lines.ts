@@ -1,11 +1,11 @@
 import pc from 'picocolors';
-import { toJson } from '../../../base/plain-json.js';
-import type { FlowBox, RuleActivity } from '../rule-view.js';
-import { timeToText } from '../../../base/date-text.js';
-import type { RuleInfo, RuleRow } from '../cluster/rule-results.js';
-import { valueToText } from '../cluster/value-text.js';
-import type { RuleKeyInfo } from '../api/rule-state.js';
-import { escapeControls } from '../../../base/log-text.js';
+import { toJson } from '../../../base/plain-json.ts';
+import type { FlowBox, RuleActivity } from '../rule-view.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import type { RuleInfo, RuleRow } from '../cluster/rule-results.ts';
+import { valueToText } from '../cluster/value-text.ts';
+import type { RuleKeyInfo } from '../api/rule-state.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 
 /** The counters for what became of an event. Together they add up to the counter `in`. */
 const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];

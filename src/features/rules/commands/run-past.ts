@@ -1,16 +1,16 @@
 import pc from 'picocolors';
-import { durationToText } from '../../../config/units.js';
-import { timeToText } from '../../../base/date-text.js';
-import { ClusterError } from '../../../base/errors.js';
-import { escapeControls } from '../../../base/log-text.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
-import { combineRuleFileErrors } from '../rule-file-error.js';
-import type { AlarmSpan, PastAlarm, PastRun, PastVersion } from '../dry-run/past-results.js';
-import { type fillWire, toTimeout, type tryPastWire } from '../dry-run/past-wires.js';
-import { readText } from './try-rules.js';
-import { countersToText } from './rule-lines.js';
+import { durationToText } from '../../../config/units.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.ts';
+import { combineRuleFileErrors } from '../rule-file-error.ts';
+import type { AlarmSpan, PastAlarm, PastRun, PastVersion } from '../dry-run/past-results.ts';
+import { type fillWire, toTimeout, type tryPastWire } from '../dry-run/past-wires.ts';
+import { readText } from './try-rules.ts';
+import { countersToText } from './rule-lines.ts';
 
 /** The arguments of `rule try --from` and `rule fill`. */
 export interface PastInput {

@@ -1,10 +1,10 @@
-import { duration, fields } from '../../../config/kinds.js';
-import { ClusterError } from '../../../base/errors.js';
-import { type Command, defineNodeCommand } from '../../../host/commands/command.js';
-import { flag, pairs, repeated } from '../../../host/operations/inputs.js';
-import { pastFlags } from '../dry-run/past-operations.js';
-import { tryPastWire } from '../dry-run/past-wires.js';
-import type { tryRules } from './try-rules.js';
+import { duration, fields } from '../../../config/kinds.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { type Command, defineNodeCommand } from '../../../host/commands/command.ts';
+import { flag, pairs, repeated } from '../../../host/operations/inputs.ts';
+import { pastFlags } from '../dry-run/past-operations.ts';
+import { tryPastWire } from '../dry-run/past-wires.ts';
+import type { tryRules } from './try-rules.ts';
 
 /** Loads what rules may refer to: the user's modules with custom steps and functions, and the models of products. */
 export type LoadLanguage = (
@@ -56,13 +56,13 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
         throw new ClusterError('invalid-options', `--${misplaced.flag} ${why}`);
       }
       if (from === undefined) {
-        return (await import('./try-rules.js')).tryRules(runtime, input, await loadLanguage(input.load, input.product));
+        return (await import('./try-rules.ts')).tryRules(runtime, input, await loadLanguage(input.load, input.product));
       }
       const [file, second] = files;
       if (file === undefined || second !== undefined) {
         throw new ClusterError('invalid-options', '--from takes one file');
       }
-      const { runPast } = await import('./run-past.js');
+      const { runPast } = await import('./run-past.ts');
       return runtime.connect((connected) => runPast(connected, tryPastWire, { ...input, file, from }));
     },
   });

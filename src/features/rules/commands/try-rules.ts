@@ -1,20 +1,20 @@
 import { readFile } from 'node:fs/promises';
-import { findYamlWarnings } from '../../../config/yaml-warnings.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { silentLogger } from '../../../base/logger.js';
-import { parseJson } from '../../../base/parse-json.js';
-import { decodeTextFile } from '../../../config/text-file.js';
-import { textToBytes } from '../../../base/text.js';
-import { resourceFields } from '../rule-compiler.js';
-import { combineRuleFileErrors } from '../rule-file-error.js';
-import type { RuleActivity, DryRunEvent } from '../rule-view.js';
-import { createLocalHost } from '../cluster/local-host.js';
-import { runDryRun, type DryRunOutcome } from '../dry-run/rule-dry-run.js';
-import { readDryRunDevices } from '../dry-run/dry-run-devices.js';
-import { readDryRunEvent } from '../dry-run/dry-run-event.js';
-import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { activityToLine, countersToText } from './rule-lines.js';
+import { findYamlWarnings } from '../../../config/yaml-warnings.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { parseJson } from '../../../base/parse-json.ts';
+import { decodeTextFile } from '../../../config/text-file.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { resourceFields } from '../rule-compiler.ts';
+import { combineRuleFileErrors } from '../rule-file-error.ts';
+import type { RuleActivity, DryRunEvent } from '../rule-view.ts';
+import { createLocalHost } from '../cluster/local-host.ts';
+import { runDryRun, type DryRunOutcome } from '../dry-run/rule-dry-run.ts';
+import { readDryRunDevices } from '../dry-run/dry-run-devices.ts';
+import { readDryRunEvent } from '../dry-run/dry-run-event.ts';
+import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { activityToLine, countersToText } from './rule-lines.ts';
 
 /** The arguments of `scalebus rule try`. */
 export interface DryRunInput {

@@ -6,7 +6,7 @@ import {
   toMonotonicMs,
   toWallMs,
   type WallMs,
-} from '../../../base/clock.js';
+} from '../../../base/clock.ts';
 
 /**
  * Simulated clock of a dry run of rules, which jumps from timer to timer. Each rule sets only one timer, however many

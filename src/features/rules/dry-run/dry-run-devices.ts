@@ -3,20 +3,20 @@
  * each device with the attributes that expressions can read: `labels`, `settings`, desired values (`wanted`) and last
  * reported values (`latest`).
  */
-import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { silentLogger } from '../../../base/logger.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { LastValue } from '../../devices/api/device-attributes.js';
-import { nameToRef, toName } from '../../devices/api/device-names.js';
-import { reportTopic } from '../../devices/api/device-topic.js';
-import type { FindModel } from '../check/model-check.js';
-import { DeviceCache, type AttributesLease } from '../attributes/device-cache.js';
-import { attributeTypes, findTopicDevice, reportEnd } from '../attributes/attribute-names.js';
-import { findReportMs, mergeValues, reportToValues } from '../attributes/known-device.js';
-import type { DryRunDevice } from '../rule-view.js';
-import type { DeviceFeed } from '../state/rule-host.js';
+import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { LastValue } from '../../devices/api/device-attributes.ts';
+import { nameToRef, toName } from '../../devices/api/device-names.ts';
+import { reportTopic } from '../../devices/api/device-topic.ts';
+import type { FindModel } from '../check/model-check.ts';
+import { DeviceCache, type AttributesLease } from '../attributes/device-cache.ts';
+import { attributeTypes, findTopicDevice, reportEnd } from '../attributes/attribute-names.ts';
+import { findReportMs, mergeValues, reportToValues } from '../attributes/known-device.ts';
+import type { DryRunDevice } from '../rule-view.ts';
+import type { DeviceFeed } from '../state/rule-host.ts';
 
 const devicesMax = 1000;
 const cacheBytesMax = 16 * 2 ** 20;

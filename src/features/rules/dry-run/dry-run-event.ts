@@ -1,7 +1,7 @@
-import { base64ToBytes } from '../../../base/base64.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { normalizeTopic } from '../../../base/topic.js';
-import type { DryRunEvent } from '../rule-view.js';
+import { base64ToBytes } from '../../../base/base64.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { normalizeTopic } from '../../../base/topic.ts';
+import type { DryRunEvent } from '../rule-view.ts';
 
 /** The end of the year 9999. */
 const timeMsMax = 253_402_300_799_000;

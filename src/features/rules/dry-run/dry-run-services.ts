@@ -1,10 +1,10 @@
-import type { Clock } from '../../../base/clock.js';
-import { commandTopic } from '../../devices/api/device-topic.js';
-import { Listeners, type Unlisten } from '../../../base/listeners.js';
-import { repeatLimitMap } from '../steps/repeat-limit.js';
-import { selectedValue } from '../steps/step-parts.js';
-import type { RuleServices, StepReport } from '../api/rule-services.js';
-import type { RuleStep, RuleSteps } from '../api.js';
+import type { Clock } from '../../../base/clock.ts';
+import { commandTopic } from '../../devices/api/device-topic.ts';
+import { Listeners, type Unlisten } from '../../../base/listeners.ts';
+import { repeatLimitMap } from '../steps/repeat-limit.ts';
+import { selectedValue } from '../steps/step-parts.ts';
+import type { RuleServices, StepReport } from '../api/rule-services.ts';
+import type { RuleStep, RuleSteps } from '../api.ts';
 
 /** Records something that a rule would have sent. */
 export type RecordOutput = (action: string, target: string, value: unknown) => void;

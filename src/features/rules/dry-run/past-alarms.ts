@@ -3,12 +3,12 @@
  * author what a change would do: the `edited` version is the one being tried, and the `stored` one is running in the
  * cluster.
  */
-import { alarmToDevice } from '../../../cluster/access/alarm-device.js';
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import { findTenant, toOwnName } from '../../../base/tenant-names.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { type Alarm, alarmSeverities } from '../api/rule-state.js';
-import type { AlarmSpan, PastAlarm, PastRun } from './past-results.js';
+import { alarmToDevice } from '../../../cluster/access/alarm-device.ts';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { type Alarm, alarmSeverities } from '../api/rule-state.ts';
+import type { AlarmSpan, PastAlarm, PastRun } from './past-results.ts';
 
 type Raised = Omit<PastAlarm, 'difference' | 'stored'>;
 

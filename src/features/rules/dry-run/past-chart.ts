@@ -1,9 +1,9 @@
-import { readField } from '../../../base/errors.js';
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import { valueAt } from '../../../expression/value-at.js';
-import type { CompiledRule } from '../rule-reader.js';
-import type { PastAlarms } from './past-alarms.js';
-import type { PastRun, PastVersion } from './past-results.js';
+import { readField } from '../../../base/errors.ts';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import { valueAt } from '../../../expression/value-at.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import type { PastAlarms } from './past-alarms.ts';
+import type { PastRun, PastVersion } from './past-results.ts';
 
 const periodsMax = 200;
 const seriesMax = 4;

@@ -1,31 +1,31 @@
-import type { InvokeOptions } from '../../../cluster/rpc/api.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import { ClusterError } from '../../../base/errors.js';
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { toClusterName, stripTenantPrefixes } from '../../../base/tenant-names.js';
-import { TimerQueue } from '../../../base/time/timer-queue.js';
-import { matchesPattern, type TopicPattern, topicSegment } from '../../../base/topic.js';
-import { hasFields } from '../../../base/value-paths.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { callWire, follow, nodesOf } from '../../../host/operations/call-nodes.js';
-import { eachPage } from '../../../host/operations/paging.js';
-import type { DeviceInfo } from '../../devices/api.js';
-import { readCompleteInfo } from '../../devices/api/device-attributes.js';
-import { nameToRef, toName } from '../../devices/api/device-names.js';
-import { productsOf } from '../../devices/api/node-products.js';
-import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../../history/api.js';
-import { historyService, historyWires, nestReadings, queryTimeoutMs } from '../../history/api/past-events.js';
+import type { InvokeOptions } from '../../../cluster/rpc/api.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { toClusterName, stripTenantPrefixes } from '../../../base/tenant-names.ts';
+import { TimerQueue } from '../../../base/time/timer-queue.ts';
+import { matchesPattern, type TopicPattern, topicSegment } from '../../../base/topic.ts';
+import { hasFields } from '../../../base/value-paths.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { callWire, follow, nodesOf } from '../../../host/operations/call-nodes.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
+import type { DeviceInfo } from '../../devices/api.ts';
+import { readCompleteInfo } from '../../devices/api/device-attributes.ts';
+import { nameToRef, toName } from '../../devices/api/device-names.ts';
+import { productsOf } from '../../devices/api/node-products.ts';
+import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../../history/api.ts';
+import { historyService, historyWires, nestReadings, queryTimeoutMs } from '../../history/api/past-events.ts';
 import {
   findDeviceSegments,
   findProducts,
   findVisibleDevice,
   type VisibleDevice,
-} from '../attributes/device-topics.js';
-import { reportEnd } from '../attributes/attribute-names.js';
-import { type DeviceAttributesSnapshot, toAttributesSnapshot } from '../attributes/known-device.js';
-import { dayMs } from '../machine/window-calendar.js';
-import type { PastRequest } from './past-results.js';
+} from '../attributes/device-topics.ts';
+import { reportEnd } from '../attributes/attribute-names.ts';
+import { type DeviceAttributesSnapshot, toAttributesSnapshot } from '../attributes/known-device.ts';
+import { dayMs } from '../machine/window-calendar.ts';
+import type { PastRequest } from './past-results.ts';
 
 /** A device of the history, with its current entry in the directory. */
 export interface PastDevice extends VisibleDevice {

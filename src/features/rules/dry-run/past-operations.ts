@@ -7,15 +7,15 @@
  * `handleHttp` handles an HTTP request, `relay` calls the service method for a command that uses a login, and `differs`
  * says how the HTTP endpoint differs from the commands.
  */
-import { duration, fields, list } from '../../../config/kinds.js';
-import { toClusterName } from '../../../base/tenant-names.js';
-import { defineCommand } from '../../../host/commands/command.js';
-import { anyText, flag, optional, required, unchecked } from '../../../host/operations/inputs.js';
-import type { PermissionHolder } from '../../../host/operations/operation-request.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import { type TenantCall, unchanged } from '../../../host/operations/tenant-call.js';
-import type { PastRequest, PastResult } from './past-results.js';
-import { fillWire, toTimeout, tryPastWire } from './past-wires.js';
+import { duration, fields, list } from '../../../config/kinds.ts';
+import { toClusterName } from '../../../base/tenant-names.ts';
+import { defineCommand } from '../../../host/commands/command.ts';
+import { anyText, flag, optional, required, unchecked } from '../../../host/operations/inputs.ts';
+import type { PermissionHolder } from '../../../host/operations/operation-request.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import { type TenantCall, unchanged } from '../../../host/operations/tenant-call.ts';
+import type { PastRequest, PastResult } from './past-results.ts';
+import { fillWire, toTimeout, tryPastWire } from './past-wires.ts';
 
 /** Input fields of a run over the history. The node that serves the request validates them again. */
 export const pastInputs = {
@@ -79,7 +79,7 @@ export const pastOperations = [
       from: flag('--from <TIME>', 'a date, or a duration before now such as 30d', required('')),
       ...pastFlags,
     }),
-    run: async (runtime, input) => (await import('../commands/run-past.js')).runPast(runtime, fillWire, input),
+    run: async (runtime, input) => (await import('../commands/run-past.ts')).runPast(runtime, fillWire, input),
   }),
 ];
 

@@ -1,14 +1,14 @@
-import { toClusterTopic } from '../../../cluster/access/tenant-bus.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { stripTenantPrefixes } from '../../../base/tenant-names.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { callWire } from '../../../host/operations/call-nodes.js';
-import type { HistoryPoint } from '../../history/api.js';
-import { HistoryIntake, historyWires, queryTimeoutMs } from '../../history/api/past-events.js';
-import { reportEnd } from '../attributes/attribute-names.js';
-import type { PastRequest } from './past-results.js';
-import { toHistoryOptions } from './past-events.js';
+import { toClusterTopic } from '../../../cluster/access/tenant-bus.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { stripTenantPrefixes } from '../../../base/tenant-names.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { callWire } from '../../../host/operations/call-nodes.ts';
+import type { HistoryPoint } from '../../history/api.ts';
+import { HistoryIntake, historyWires, queryTimeoutMs } from '../../history/api/past-events.ts';
+import { reportEnd } from '../attributes/attribute-names.ts';
+import type { PastRequest } from './past-results.ts';
+import { toHistoryOptions } from './past-events.ts';
 
 export interface PastReadingsDeps extends Pick<PastRequest, 'scope' | 'tenant'> {
   readonly node: HostNode;

@@ -3,8 +3,8 @@
  * The edited rule is the one in the request, and the stored rule is the version of the same name that runs in the
  * cluster. `rule try --from` compares their alarms, and `rule fill` stores the readings that the edited rule derives.
  */
-import type { AlarmSeverity } from '../api/rule-state.js';
-import type { RuleFault } from '../rule-file-error.js';
+import type { AlarmSeverity } from '../api/rule-state.ts';
+import type { RuleFault } from '../rule-file-error.ts';
 
 /** A request to run a rule over a range of the history. */
 export interface PastRequest {

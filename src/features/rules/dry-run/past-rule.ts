@@ -6,32 +6,32 @@
  *   last event of another topic. That is unrelated to the device attribute `latest`, which has the last reported value
  *   of each property of a device.
  */
-import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
-import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import { silentLogger } from '../../../base/logger.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { TimerQueue } from '../../../base/time/timer-queue.js';
-import type { LastValue } from '../../devices/api/device-attributes.js';
-import type { RuleMessage } from '../api.js';
-import { createEventEvaluator, type EventEvaluator } from '../event-evaluator.js';
-import { reportEnd } from '../attributes/attribute-names.js';
-import { mergeValues, reportToValues, toAttributes } from '../attributes/known-device.js';
-import type { RunActions } from '../flow/flow-runner.js';
-import { KeyState } from '../machine/key-state.js';
-import type { RuleEvent } from '../machine/rule-effects.js';
-import { RuleMachine } from '../machine/rule-machine.js';
-import { TotalTable, totalToEvent } from '../totals/total-table.js';
-import { RuleMonitor } from '../rule-monitor.js';
-import { buildForEvents, buildForOutputs, type ProgramParts } from '../rule-program.js';
-import type { CompiledRule } from '../rule-reader.js';
-import { isAlarm } from '../state/note-alarm.js';
-import { createFinders, RemovedDevices } from '../state/removed-devices.js';
-import type { RuleJoins } from '../state/rule-joins.js';
-import { checkKey, isStateKey } from '../state/rule-role.js';
-import { PastAlarms } from './past-alarms.js';
-import type { FindModel } from '../check/model-check.js';
-import type { PastEvent } from './past-events.js';
+import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.ts';
+import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.ts';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { TimerQueue } from '../../../base/time/timer-queue.ts';
+import type { LastValue } from '../../devices/api/device-attributes.ts';
+import type { RuleMessage } from '../api.ts';
+import { createEventEvaluator, type EventEvaluator } from '../event-evaluator.ts';
+import { reportEnd } from '../attributes/attribute-names.ts';
+import { mergeValues, reportToValues, toAttributes } from '../attributes/known-device.ts';
+import type { RunActions } from '../flow/flow-runner.ts';
+import { KeyState } from '../machine/key-state.ts';
+import type { RuleEvent } from '../machine/rule-effects.ts';
+import { RuleMachine } from '../machine/rule-machine.ts';
+import { TotalTable, totalToEvent } from '../totals/total-table.ts';
+import { RuleMonitor } from '../rule-monitor.ts';
+import { buildForEvents, buildForOutputs, type ProgramParts } from '../rule-program.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import { isAlarm } from '../state/note-alarm.ts';
+import { createFinders, RemovedDevices } from '../state/removed-devices.ts';
+import type { RuleJoins } from '../state/rule-joins.ts';
+import { checkKey, isStateKey } from '../state/rule-role.ts';
+import { PastAlarms } from './past-alarms.ts';
+import type { FindModel } from '../check/model-check.ts';
+import type { PastEvent } from './past-events.ts';
 
 export interface PastRuleDeps {
   readonly rule: CompiledRule;

@@ -2,13 +2,13 @@
  * The two methods of the rules service that replay the stored readings of devices through a rule. A wire is the typed
  * description of one service method, which callers and the operation share.
  */
-import type { ServiceInstance } from '../../../cluster/rpc/api.js';
-import { call } from '../../../cluster/rpc/contract.js';
-import { ClusterError } from '../../../base/errors.js';
-import { byMethod, findCapable } from '../../../host/capabilities.js';
-import { defineWire } from '../../../host/operations/wire.js';
-import { rulesService } from '../cluster/service-name.js';
-import type { PastRequest, PastResult } from './past-results.js';
+import type { ServiceInstance } from '../../../cluster/rpc/api.ts';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { byMethod, findCapable } from '../../../host/capabilities.ts';
+import { defineWire } from '../../../host/operations/wire.ts';
+import { rulesService } from '../cluster/service-name.ts';
+import type { PastRequest, PastResult } from './past-results.ts';
 
 /** Default deadline of a run. It is below the one minute that proxies typically wait for a response. */
 export const defaultDeadlineMs = 50_000;

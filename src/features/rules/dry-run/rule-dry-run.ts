@@ -1,19 +1,19 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import { errorText } from '../../../base/errors.js';
-import { silentLogger } from '../../../base/logger.js';
-import { finishWithPauses } from '../../../base/time/slices.js';
-import { findHint } from '../check/rule-hints.js';
-import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
-import type { AlarmPlan } from '../machine/rule-plan.js';
-import { RuleRunner } from '../rule-runner.js';
-import type { RuleActivity, DryRunDevice, DryRunEvent } from '../rule-view.js';
-import type { RuleHost } from '../state/rule-host.js';
-import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
-import type { DryRunRequest, TrialResult } from '../cluster/rule-results.js';
-import { watchRule } from '../cluster/watch-rule.js';
-import { DryRunClock } from './dry-run-clock.js';
-import { createDryRunAttributes, createDryRunFeed, type DryRunAttributes } from './dry-run-devices.js';
-import { createDryRunServices, type RecordOutput, withoutEffects } from './dry-run-services.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { errorText } from '../../../base/errors.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { finishWithPauses } from '../../../base/time/slices.ts';
+import { findHint } from '../check/rule-hints.ts';
+import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.ts';
+import type { AlarmPlan } from '../machine/rule-plan.ts';
+import { RuleRunner } from '../rule-runner.ts';
+import type { RuleActivity, DryRunDevice, DryRunEvent } from '../rule-view.ts';
+import type { RuleHost } from '../state/rule-host.ts';
+import { createLocalBus } from '../../../cluster/bus/create-local-bus.ts';
+import type { DryRunRequest, TrialResult } from '../cluster/rule-results.ts';
+import { watchRule } from '../cluster/watch-rule.ts';
+import { DryRunClock } from './dry-run-clock.ts';
+import { createDryRunAttributes, createDryRunFeed, type DryRunAttributes } from './dry-run-devices.ts';
+import { createDryRunServices, type RecordOutput, withoutEffects } from './dry-run-services.ts';
 
 /** The input of a dry run. */
 export interface DryRunSetup extends Pick<DryRunRequest, 'waitMs' | 'answers'> {

@@ -5,41 +5,41 @@
  * - `fill` writes the readings that the edited rule derives to the history, as if the rule had already run at that
  *   time.
  */
-import { boolean, fields, list, text } from '../../../config/kinds.js';
-import { read } from '../../../config/read.js';
-import { parseYaml, withYaml } from '../../../config/yaml.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
-import { finishWithPauses } from '../../../base/time/slices.js';
-import { createYield } from '../../../base/time/turns.js';
-import { majorityMs } from '../../../base/time/cautious-time.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import { warningStepsMax } from '../../../expression/work-meter.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { callWire, nodesOf } from '../../../host/operations/call-nodes.js';
-import { readRange } from '../../history/api/past-events.js';
-import { shared } from '../../shared/feature.js';
-import type { RuleNode, RuleStep } from '../api.js';
-import { createLocalHost } from '../cluster/local-host.js';
-import type { RuleInfo } from '../cluster/rule-results.js';
-import type { ServedRules } from '../cluster/served-rules.js';
-import { rulesService } from '../cluster/service-name.js';
-import { findChild, textOf } from '../fields/yaml-nodes.js';
-import { type CompileResult, compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
-import type { CompiledRule } from '../rule-reader.js';
-import { LatestValues } from '../state/latest-values.js';
-import { RuleJoins } from '../state/rule-joins.js';
-import type { PastRequest, PastResult } from './past-results.js';
-import { pastInputs } from './past-operations.js';
-import { fillWire, toTimeout, tryPastWire, defaultDeadlineMs } from './past-wires.js';
-import { type OpenRule, PastRunner } from './past-runner.js';
-import { DryRunClock } from './dry-run-clock.js';
-import { withoutEffects } from './dry-run-services.js';
-import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.js';
-import { listTimedProducts } from '../check/product-compatibility.js';
+import { boolean, fields, list, text } from '../../../config/kinds.ts';
+import { read } from '../../../config/read.ts';
+import { parseYaml, withYaml } from '../../../config/yaml.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
+import { finishWithPauses } from '../../../base/time/slices.ts';
+import { createYield } from '../../../base/time/turns.ts';
+import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import { warningStepsMax } from '../../../expression/work-meter.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { callWire, nodesOf } from '../../../host/operations/call-nodes.ts';
+import { readRange } from '../../history/api/past-events.ts';
+import { shared } from '../../shared/feature.ts';
+import type { RuleNode, RuleStep } from '../api.ts';
+import { createLocalHost } from '../cluster/local-host.ts';
+import type { RuleInfo } from '../cluster/rule-results.ts';
+import type { ServedRules } from '../cluster/served-rules.ts';
+import { rulesService } from '../cluster/service-name.ts';
+import { findChild, textOf } from '../fields/yaml-nodes.ts';
+import { type CompileResult, compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import { LatestValues } from '../state/latest-values.ts';
+import { RuleJoins } from '../state/rule-joins.ts';
+import type { PastRequest, PastResult } from './past-results.ts';
+import { pastInputs } from './past-operations.ts';
+import { fillWire, toTimeout, tryPastWire, defaultDeadlineMs } from './past-wires.ts';
+import { type OpenRule, PastRunner } from './past-runner.ts';
+import { DryRunClock } from './dry-run-clock.ts';
+import { withoutEffects } from './dry-run-services.ts';
+import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.ts';
+import { listTimedProducts } from '../check/product-compatibility.ts';
 
 /** The parts of the rules service that a run over the history uses. */
 export interface ReplayDeps {

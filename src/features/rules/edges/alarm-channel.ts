@@ -1,7 +1,7 @@
-import type { FeatureHost } from '../../../host/feature.js';
-import type { AlarmChannel } from '../../edge/api/alarm-channel.js';
-import { alarmMirrorsOf } from './alarm-mirrors.js';
-import { AlarmSender } from './alarm-sender.js';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { AlarmChannel } from '../../edge/api/alarm-channel.ts';
+import { alarmMirrorsOf } from './alarm-mirrors.ts';
+import { AlarmSender } from './alarm-sender.ts';
 
 /** Creates both ends of the channel that carries the alarms of an edge to its hub. */
 export function createExtension(host: FeatureHost): AlarmChannel {

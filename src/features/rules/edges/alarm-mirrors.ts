@@ -1,21 +1,21 @@
-import { PushQueue } from '../../../base/collections/push-queue.js';
-import { ClusterError, isErrorCode, readField, withoutCode } from '../../../base/errors.js';
-import { Pending } from '../../../base/pending.js';
-import { Alarm as Timer } from '../../../base/time/alarm.js';
-import { within } from '../../../base/time/waiting.js';
-import type { Principal } from '../../../cluster/access/principal.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import { skewMsMax } from '../../devices/api/machine/report-order.js';
-import { reportTopic } from '../../devices/api/device-topic.js';
-import type { Alarm } from '../api/rule-state.js';
-import { activeAlarms } from '../cluster/cluster-alarms.js';
-import { serveAlarms } from '../cluster/serve-alarms.js';
-import { placeOf } from '../receivers/machine/alarm-place.js';
-import { receiversOf } from '../receivers/node-receivers.js';
-import type { Announced, EdgeRequest, HubMessage } from '../../edge/api/alarm-channel.js';
+import { PushQueue } from '../../../base/collections/push-queue.ts';
+import { ClusterError, isErrorCode, readField, withoutCode } from '../../../base/errors.ts';
+import { Pending } from '../../../base/pending.ts';
+import { Alarm as Timer } from '../../../base/time/alarm.ts';
+import { within } from '../../../base/time/waiting.ts';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import { skewMsMax } from '../../devices/api/machine/report-order.ts';
+import { reportTopic } from '../../devices/api/device-topic.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { activeAlarms } from '../cluster/cluster-alarms.ts';
+import { serveAlarms } from '../cluster/serve-alarms.ts';
+import { placeOf } from '../receivers/machine/alarm-place.ts';
+import { receiversOf } from '../receivers/node-receivers.ts';
+import type { Announced, EdgeRequest, HubMessage } from '../../edge/api/alarm-channel.ts';
 import {
   type EdgeAlarmList,
   type EdgeAlarmQuery,
@@ -23,9 +23,9 @@ import {
   edgeAlarmsMax,
   edgeTimeoutMs,
   toIdAtEdge,
-} from './edge-alarms-contract.js';
-import { readEdgeAlarm } from './read-edge-alarm.js';
-import { findTwins } from './with-edge-alarms.js';
+} from './edge-alarms-contract.ts';
+import { readEdgeAlarm } from './read-edge-alarm.ts';
+import { findTwins } from './with-edge-alarms.ts';
 
 /** Interval at which an acknowledgement on one side is copied to the other side's alarm. */
 const syncIntervalMs = 5000;

@@ -1,31 +1,31 @@
-import { PushQueue } from '../../../base/collections/push-queue.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { toJson } from '../../../base/plain-json.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { matchesPattern, topicToSegments } from '../../../base/topic.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { eachPage } from '../../../host/operations/paging.js';
-import { placementOf } from '../../../state/placement/feature.js';
-import type { Alarm, AlarmDelivery } from '../api/rule-state.js';
-import { activeAlarms, readAlarmCommand } from '../cluster/cluster-alarms.js';
-import { peersContract } from '../cluster/peers-contract.js';
-import { addDeliveries } from '../receivers/add-deliveries.js';
-import { placeOf } from '../receivers/machine/alarm-place.js';
-import { anyAlarmId } from '../receivers/machine/message-queue.js';
-import { queueToRole } from '../receivers/stored-queue.js';
-import { alarmTopic } from '../state/alarm-topic.js';
+import { PushQueue } from '../../../base/collections/push-queue.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { matchesPattern, topicToSegments } from '../../../base/topic.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
+import { placementOf } from '../../../state/placement/feature.ts';
+import type { Alarm, AlarmDelivery } from '../api/rule-state.ts';
+import { activeAlarms, readAlarmCommand } from '../cluster/cluster-alarms.ts';
+import { peersContract } from '../cluster/peers-contract.ts';
+import { addDeliveries } from '../receivers/add-deliveries.ts';
+import { placeOf } from '../receivers/machine/alarm-place.ts';
+import { anyAlarmId } from '../receivers/machine/message-queue.ts';
+import { queueToRole } from '../receivers/stored-queue.ts';
+import { alarmTopic } from '../state/alarm-topic.ts';
 import type {
   Announced,
   AnnouncementQuery,
   EdgeMessage,
   EdgeRequest,
   HubMessage,
-} from '../../edge/api/alarm-channel.js';
-import { covers } from './covers.js';
-import { edgeAlarmBytesMax, edgeAlarmsMax } from './edge-alarms-contract.js';
+} from '../../edge/api/alarm-channel.ts';
+import { covers } from './covers.ts';
+import { edgeAlarmBytesMax, edgeAlarmsMax } from './edge-alarms-contract.ts';
 
 const pollIntervalMs = 2000;
 /** An alarm of which only the current values and peaks change is sent at most once in this time. */

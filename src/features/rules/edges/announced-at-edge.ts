@@ -1,15 +1,15 @@
-import { endsInTime } from '../../../base/time/waiting.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { alarmToDevice } from '../../../cluster/access/alarm-device.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hasDirectory, readCompleteInfo } from '../../devices/api/device-attributes.js';
-import { findName } from '../../devices/api/device-names.js';
-import type { Alarm, AlarmDelivery } from '../api/rule-state.js';
-import type { Announced, AnnouncementQuery } from '../../edge/api/alarm-channel.js';
-import { covers } from './covers.js';
-import { edgeTimeoutMs } from './edge-alarms-contract.js';
-import { callEdge, hasEdges, type KnownAlarm } from './with-edge-alarms.js';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { alarmToDevice } from '../../../cluster/access/alarm-device.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hasDirectory, readCompleteInfo } from '../../devices/api/device-attributes.ts';
+import { findName } from '../../devices/api/device-names.ts';
+import type { Alarm, AlarmDelivery } from '../api/rule-state.ts';
+import type { Announced, AnnouncementQuery } from '../../edge/api/alarm-channel.ts';
+import { covers } from './covers.ts';
+import { edgeTimeoutMs } from './edge-alarms-contract.ts';
+import { callEdge, hasEdges, type KnownAlarm } from './with-edge-alarms.ts';
 
 /** The receiver or the `notify` step that is about to announce a change of an alarm. */
 export type Announcer = Pick<AnnouncementQuery, 'receiver' | 'line' | 'isPresent'>;

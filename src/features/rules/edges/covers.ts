@@ -1,5 +1,5 @@
-import type { AnnouncementQuery } from '../../edge/api/alarm-channel.js';
-import type { AlarmDelivery } from '../api/rule-state.js';
+import type { AnnouncementQuery } from '../../edge/api/alarm-channel.ts';
+import type { AlarmDelivery } from '../api/rule-state.ts';
 
 /** The rules of both sides make the same change within this time of each other. */
 const sameChangeMs = 5000;

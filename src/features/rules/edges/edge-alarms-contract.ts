@@ -2,9 +2,9 @@
  * The service and the limits for the alarms of an edge, a cluster at a remote site with rules of its own. The edge sends its active
  * alarms to its hub, and the hub's node that has the connection serves them to the other nodes.
  */
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { Announced, EdgeRequest } from '../../edge/api/alarm-channel.js';
-import type { Alarm } from '../api/rule-state.js';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import type { Announced, EdgeRequest } from '../../edge/api/alarm-channel.ts';
+import type { Alarm } from '../api/rule-state.ts';
 
 /** The active alarms of one edge, as its hub lists them. */
 export interface EdgeAlarmList {

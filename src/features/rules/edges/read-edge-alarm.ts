@@ -1,13 +1,13 @@
-import { readField } from '../../../base/errors.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { matchesPattern, topicToSegments } from '../../../base/topic.js';
-import { alarmToDevice } from '../../../cluster/access/alarm-device.js';
-import type { Principal } from '../../../cluster/access/principal.js';
-import { findName, toRefAtHub } from '../../devices/api/device-names.js';
-import { type Alarm, alarmSeverities } from '../api/rule-state.js';
-import { alarmTopic } from '../state/alarm-topic.js';
-import { edgeAlarmBytesMax } from './edge-alarms-contract.js';
+import { readField } from '../../../base/errors.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { matchesPattern, topicToSegments } from '../../../base/topic.ts';
+import { alarmToDevice } from '../../../cluster/access/alarm-device.ts';
+import type { Principal } from '../../../cluster/access/principal.ts';
+import { findName, toRefAtHub } from '../../devices/api/device-names.ts';
+import { type Alarm, alarmSeverities } from '../api/rule-state.ts';
+import { alarmTopic } from '../state/alarm-topic.ts';
+import { edgeAlarmBytesMax } from './edge-alarms-contract.ts';
 
 type Check = (value: unknown) => boolean;
 

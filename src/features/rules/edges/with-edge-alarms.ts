@@ -3,23 +3,23 @@
  * have the same rule, key and device, as when both sides run the same file. Twins are listed as one alarm, and a
  * request changes both.
  */
-import { ClusterError } from '../../../base/errors.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { eachPage } from '../../../host/operations/paging.js';
-import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, Alarms } from '../api/rule-state.js';
-import type { AlarmCommand } from '../cluster/peers-contract.js';
-import { placeWithDevice } from '../receivers/alarm-places.js';
-import { placeOf } from '../receivers/machine/alarm-place.js';
-import { alarmToCursor } from '../state/alarm-cursor.js';
-import { findStringField, readAlarmRequest } from '../state/alarm-requests.js';
-import type { Announced, EdgeRequest } from '../../edge/api/alarm-channel.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
+import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, Alarms } from '../api/rule-state.ts';
+import type { AlarmCommand } from '../cluster/peers-contract.ts';
+import { placeWithDevice } from '../receivers/alarm-places.ts';
+import { placeOf } from '../receivers/machine/alarm-place.ts';
+import { alarmToCursor } from '../state/alarm-cursor.ts';
+import { findStringField, readAlarmRequest } from '../state/alarm-requests.ts';
+import type { Announced, EdgeRequest } from '../../edge/api/alarm-channel.ts';
 import {
   type EdgeAlarmList,
   type EdgeAlarmQuery,
   edgeAlarmsContract,
   edgeTimeoutMs,
   toIdAtEdge,
-} from './edge-alarms-contract.js';
+} from './edge-alarms-contract.ts';
 
 type ActiveAlarms = Pick<Alarms, 'list' | 'acknowledge' | 'clear'>;
 type Rpc = HostNode['rpc'];

@@ -8,10 +8,10 @@
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import type { ParsedNode } from 'yaml';
-import { durationToText } from '../../../config/units.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { segmentToText } from '../../../base/topic.js';
-import { keyToPath } from '../../../base/value-paths.js';
+import { durationToText } from '../../../config/units.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { segmentToText } from '../../../base/topic.ts';
+import { keyToPath } from '../../../base/value-paths.ts';
 import {
   type ComparedValue,
   type ConditionValue,
@@ -20,18 +20,18 @@ import {
   listComparedValues,
   listFieldPaths,
   readConditionValue,
-} from '../../../expression/condition-values.js';
-import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import type { ValueModel } from '../../devices/api/product.js';
-import { unitToText } from '../../devices/api/unit-text.js';
-import { findStateText, nameToText, numberToText, readingToText } from '../api/alarm-value.js';
-import type { AlarmReading } from '../api/rule-state.js';
-import { findTopicDevice } from '../attributes/attribute-names.js';
-import type { TrackedValue } from '../machine/alarm-trend.js';
-import type { AlarmPlan, RaiseContext } from '../machine/rule-plan.js';
-import { truncateUtf8 } from '../receivers/alarm-text.js';
-import { findChild, pairsOf, textOf } from './yaml-nodes.js';
+} from '../../../expression/condition-values.ts';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import type { ValueModel } from '../../devices/api/product.ts';
+import { unitToText } from '../../devices/api/unit-text.ts';
+import { findStateText, nameToText, numberToText, readingToText } from '../api/alarm-value.ts';
+import type { AlarmReading } from '../api/rule-state.ts';
+import { findTopicDevice } from '../attributes/attribute-names.ts';
+import type { TrackedValue } from '../machine/alarm-trend.ts';
+import type { AlarmPlan, RaiseContext } from '../machine/rule-plan.ts';
+import { truncateUtf8 } from '../receivers/alarm-text.ts';
+import { findChild, pairsOf, textOf } from './yaml-nodes.ts';
 
 /** Where the values of an alarm's conditions come from. */
 export interface AlarmSources {

@@ -1,6 +1,6 @@
-import { must } from '../../../base/assert.js';
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import type { CompileLater, RuleValue } from '../../../expression/api.js';
+import { must } from '../../../base/assert.ts';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import type { CompileLater, RuleValue } from '../../../expression/api.ts';
 
 /** Characters of expressions that are compiled in one time slice, which takes about 10 ms. */
 const sliceLength = 12_000;

@@ -1,6 +1,6 @@
-import type { Field, PresenceIn, Resolved, ResolvedShape, Shape } from '../../../config/field.js';
-import { read } from '../../../config/read.js';
-import type { RuleField, RuleFieldMap } from '../api.js';
+import type { Field, PresenceIn, Resolved, ResolvedShape, Shape } from '../../../config/field.ts';
+import { read } from '../../../config/read.ts';
+import type { RuleField, RuleFieldMap } from '../api.ts';
 
 /** A field that can be read according to its declaration. */
 interface ReadableField extends RuleField {

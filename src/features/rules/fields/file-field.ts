@@ -1,5 +1,5 @@
 import { isMap, isScalar, isSeq, type ParsedNode } from 'yaml';
-import { expectedOf } from '../../../config/field-errors.js';
+import { expectedOf } from '../../../config/field-errors.ts';
 import {
   type Field,
   type FieldError,
@@ -8,20 +8,20 @@ import {
   type Resolved,
   type Shape,
   findShortName,
-} from '../../../config/field.js';
-import { choice, count, duration, fields } from '../../../config/kinds.js';
-import { readValue } from '../../../config/read.js';
-import { findSimilarName, findSpelling, suggestName } from '../../../config/similar-names.js';
-import { durationToText } from '../../../config/units.js';
-import type { YamlDocument } from '../../../config/yaml.js';
-import { matchesPattern, topicToSegments } from '../../../base/topic.js';
-import type { SourceText, ReportError, SourcePosition } from '../../../expression/api.js';
-import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
-import { TemplateCompiler } from '../../../expression/template-compiler.js';
-import type { RuleField, RuleFieldMap, RuleValue } from '../api.js';
-import { FieldMap } from './field-map.js';
-import type { HeapShare, RuleWeight } from './rule-weight.js';
-import { describe, positionIn, positionOfTag } from './yaml-nodes.js';
+} from '../../../config/field.ts';
+import { choice, count, duration, fields } from '../../../config/kinds.ts';
+import { readValue } from '../../../config/read.ts';
+import { findSimilarName, findSpelling, suggestName } from '../../../config/similar-names.ts';
+import { durationToText } from '../../../config/units.ts';
+import type { YamlDocument } from '../../../config/yaml.ts';
+import { matchesPattern, topicToSegments } from '../../../base/topic.ts';
+import type { SourceText, ReportError, SourcePosition } from '../../../expression/api.ts';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.ts';
+import { TemplateCompiler } from '../../../expression/template-compiler.ts';
+import type { RuleField, RuleFieldMap, RuleValue } from '../api.ts';
+import { FieldMap } from './field-map.ts';
+import type { HeapShare, RuleWeight } from './rule-weight.ts';
+import { describe, positionIn, positionOfTag } from './yaml-nodes.ts';
 
 /** The settings that come with one rule file: how its secrets are resolved, and which limits apply to its rules. */
 export interface RuleFileSettings {

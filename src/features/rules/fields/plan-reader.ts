@@ -1,19 +1,19 @@
-import { expectedOf } from '../../../config/field-errors.js';
-import { hashText } from '../../../base/hash.js';
-import type { RulePlan } from '../machine/rule-plan.js';
-import type { RuleValue } from '../api.js';
-import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
-import { findMissingField, tryEvaluate, type UnknownIf } from '../../../expression/missing-fields.js';
-import { type FlowPlan, mayHoldCommands } from '../flow/flow-plan.js';
-import { ruleFields } from '../options.js';
-import type { RoleName } from '../state/role-names.js';
-import type { FileField, FileMap } from './file-field.js';
-import type { DeferredExpressions } from './deferred-expressions.js';
-import { readAlarm } from './read-alarm.js';
-import { type JoinPlan, readJoins, toKey } from './read-joins.js';
-import { readSchedule, readTimeZone, toEventTime } from './read-times.js';
-import { readAggregates, readWindow } from './read-window.js';
-import { findChild, itemsOf, textOf } from './yaml-nodes.js';
+import { expectedOf } from '../../../config/field-errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { RulePlan } from '../machine/rule-plan.ts';
+import type { RuleValue } from '../api.ts';
+import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.ts';
+import { findMissingField, tryEvaluate, type UnknownIf } from '../../../expression/missing-fields.ts';
+import { type FlowPlan, mayHoldCommands } from '../flow/flow-plan.ts';
+import { ruleFields } from '../options.ts';
+import type { RoleName } from '../state/role-names.ts';
+import type { FileField, FileMap } from './file-field.ts';
+import type { DeferredExpressions } from './deferred-expressions.ts';
+import { readAlarm } from './read-alarm.ts';
+import { type JoinPlan, readJoins, toKey } from './read-joins.ts';
+import { readSchedule, readTimeZone, toEventTime } from './read-times.ts';
+import { readAggregates, readWindow } from './read-window.ts';
+import { findChild, itemsOf, textOf } from './yaml-nodes.ts';
 
 /** The fields that relate to the state of a rule. */
 export const stateFields: readonly string[] = [

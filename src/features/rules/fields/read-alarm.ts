@@ -1,18 +1,18 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
-import { hasFields } from '../../../base/value-paths.js';
+import { hasFields } from '../../../base/value-paths.ts';
 import {
   tryEvaluate,
   type PartialCondition,
   testsPresence,
   type UnknownIf,
-} from '../../../expression/missing-fields.js';
-import { alarmSeverities } from '../api/rule-state.js';
-import type { RuleValue } from '../api.js';
-import type { AlarmPlan } from '../machine/rule-plan.js';
-import { alarmFields } from '../options.js';
-import { type AlarmSources, createExplanation } from './alarm-reason.js';
-import type { FileField } from './file-field.js';
-import { findChild, textOf } from './yaml-nodes.js';
+} from '../../../expression/missing-fields.ts';
+import { alarmSeverities } from '../api/rule-state.ts';
+import type { RuleValue } from '../api.ts';
+import type { AlarmPlan } from '../machine/rule-plan.ts';
+import { alarmFields } from '../options.ts';
+import { type AlarmSources, createExplanation } from './alarm-reason.ts';
+import type { FileField } from './file-field.ts';
+import { findChild, textOf } from './yaml-nodes.ts';
 
 /**
  * The subtopics of a device on which nodes publish. A `silent` alarm is raised when a device sends nothing for some

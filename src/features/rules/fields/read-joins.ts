@@ -1,9 +1,9 @@
-import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
-import { expectedOf } from '../../../config/field-errors.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { RuleValue } from '../api.js';
-import { joinFields, joinExpected, ruleFields } from '../options.js';
-import type { FileField } from './file-field.js';
+import { findFilterCost } from '../../../cluster/access/machine/quotas.ts';
+import { expectedOf } from '../../../config/field-errors.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RuleValue } from '../api.ts';
+import { joinFields, joinExpected, ruleFields } from '../options.ts';
+import type { FileField } from './file-field.ts';
 
 /**
  * One entry of a rule's `with`. It joins a value to each event, which expressions read under `name`: a row of a CSV

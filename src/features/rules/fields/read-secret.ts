@@ -3,11 +3,11 @@
  * environment variable or a file of the node, and is resolved each time a step runs. The result is therefore a list of
  * parts: literal text, and references to secrets.
  */
-import { findPlaceholderWarning, type SecretPart, splitSecret } from '../../../config/secret-text.js';
-import { errorText } from '../../../base/errors.js';
-import type { SourceText } from '../../../expression/api.js';
-import type { RuleMessage, RuleValue } from '../api.js';
-import type { FileField } from './file-field.js';
+import { findPlaceholderWarning, type SecretPart, splitSecret } from '../../../config/secret-text.ts';
+import { errorText } from '../../../base/errors.ts';
+import type { SourceText } from '../../../expression/api.ts';
+import type { RuleMessage, RuleValue } from '../api.ts';
+import type { FileField } from './file-field.ts';
 
 /** A reference to a secret. One that was given by `!file` already has its `text`. */
 export type NamedSecret = Exclude<SecretPart, string> & { readonly text?: string };

@@ -1,11 +1,11 @@
 import { Cron } from 'croner';
-import { expectedOf } from '../../../config/field-errors.js';
-import { isDate } from '../../../base/data.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { isLongInteger } from '../../../base/parse-json.js';
-import { findEpochMs } from '../../../base/time/epoch.js';
-import type { RuleField, RuleValue } from '../api.js';
-import { ruleFields } from '../options.js';
+import { expectedOf } from '../../../config/field-errors.ts';
+import { isDate } from '../../../base/data.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { isLongInteger } from '../../../base/parse-json.ts';
+import { findEpochMs } from '../../../base/time/epoch.ts';
+import type { RuleField, RuleValue } from '../api.ts';
+import { ruleFields } from '../options.ts';
 
 /** Reads `timeZone` and returns the canonical name of the zone. The default is UTC. */
 export function readTimeZone(field: RuleField | undefined): string {

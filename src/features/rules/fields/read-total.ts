@@ -1,10 +1,10 @@
-import { expectedOf } from '../../../config/field-errors.js';
-import { parsePattern } from '../../../base/topic.js';
-import { findReportPattern, reportEnd } from '../attributes/attribute-names.js';
-import { totalKinds, type TotalPlan } from '../machine/rule-plan.js';
-import { totalFields, totalResultFields, totalExpected } from '../options.js';
-import type { FileField } from './file-field.js';
-import type { RuleMap } from './plan-reader.js';
+import { expectedOf } from '../../../config/field-errors.ts';
+import { parsePattern } from '../../../base/topic.ts';
+import { findReportPattern, reportEnd } from '../attributes/attribute-names.ts';
+import { totalKinds, type TotalPlan } from '../machine/rule-plan.ts';
+import { totalFields, totalResultFields, totalExpected } from '../options.ts';
+import type { FileField } from './file-field.ts';
+import type { RuleMap } from './plan-reader.ts';
 
 /** Maximum number of results of a total. It equals the maximum number of aggregates of a window. */
 const resultsMax = 64;

@@ -1,11 +1,11 @@
-import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
-import { type Aggregate, aggregateKinds } from '../machine/aggregates.js';
-import { type WindowPlan, windowsMax } from '../machine/rule-plan.js';
-import { dayMs, WindowCalendar } from '../machine/window-calendar.js';
-import { aggregateFields, aggregateExpected, windowFields, windowExpected } from '../options.js';
-import type { FileField } from './file-field.js';
-import { checkName } from './read-joins.js';
-import { readTimeZone } from './read-times.js';
+import { zoneToOffsets } from '../../../base/time/zone-offsets.ts';
+import { type Aggregate, aggregateKinds } from '../machine/aggregates.ts';
+import { type WindowPlan, windowsMax } from '../machine/rule-plan.ts';
+import { dayMs, WindowCalendar } from '../machine/window-calendar.ts';
+import { aggregateFields, aggregateExpected, windowFields, windowExpected } from '../options.ts';
+import type { FileField } from './file-field.ts';
+import { checkName } from './read-joins.ts';
+import { readTimeZone } from './read-times.ts';
 
 /**
  * The settings that decide when the windows of a rule close. `meaning` is their normalized form: it is equal for

@@ -3,15 +3,15 @@
  * `duration`. Reading such a field compiles its expressions, and returns a function of the message. `expected`
  * describes a valid value for error messages.
  */
-import type { Field } from '../../../config/field.js';
-import { data, duration, lateSecret, text } from '../../../config/kinds.js';
-import { findDurationMs } from '../../../config/units.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { RuleValue } from '../api.js';
-import type { AlarmWait } from '../machine/rule-plan.js';
-import type { Compiled, FileField } from './file-field.js';
-import { readSecret, type SecretText } from './read-secret.js';
-import { textOf } from './yaml-nodes.js';
+import type { Field } from '../../../config/field.ts';
+import { data, duration, lateSecret, text } from '../../../config/kinds.ts';
+import { findDurationMs } from '../../../config/units.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RuleValue } from '../api.ts';
+import type { AlarmWait } from '../machine/rule-plan.ts';
+import type { Compiled, FileField } from './file-field.ts';
+import { readSecret, type SecretText } from './read-secret.ts';
+import { textOf } from './yaml-nodes.ts';
 
 type Kind<Out> = Field<unknown, Out, 'optional'>;
 

@@ -1,8 +1,8 @@
 import { isAlias, isMap, isScalar, isSeq, type ParsedNode, Scalar } from 'yaml';
-import { mayHoldSecret } from '../../../config/field-errors.js';
-import { findSpelling } from '../../../config/similar-names.js';
-import type { YamlDocument } from '../../../config/yaml.js';
-import type { SourcePosition } from '../../../expression/api.js';
+import { mayHoldSecret } from '../../../config/field-errors.ts';
+import { findSpelling } from '../../../config/similar-names.ts';
+import type { YamlDocument } from '../../../config/yaml.ts';
+import type { SourcePosition } from '../../../expression/api.ts';
 
 /** Returns the entries of a map, or an empty list for any other node. */
 export function pairsOf(node: ParsedNode | null | undefined): readonly (readonly [string, ParsedNode])[] {

@@ -1,6 +1,6 @@
-import { ClusterError, errorText } from '../../../base/errors.js';
-import type { Retry } from '../../../base/time/backoff.js';
-import type { RuleContext, RuleField, RuleNode, RuleStep, RuleValue } from '../api.js';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import type { Retry } from '../../../base/time/backoff.ts';
+import type { RuleContext, RuleField, RuleNode, RuleStep, RuleValue } from '../api.ts';
 
 /**
  * The parsed actions of a rule, called its flow: a tree of steps such as `to`, `http` or `parallel`. `readFlow` creates

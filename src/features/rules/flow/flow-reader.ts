@@ -5,20 +5,20 @@
  *
  * `RuleSteps` holds the step types by field name. It has the built-in types and the custom ones of the application.
  */
-import { findSpelling } from '../../../config/similar-names.js';
-import type { Retry } from '../../../base/time/backoff.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import type { RuleStep, RuleSteps } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { describe } from '../fields/yaml-nodes.js';
-import { escalationFields, retriesField, retryFields, stepFields, timesFields } from '../options.js';
-import { builtInSteps } from '../steps/built-in-steps.js';
-import { command } from '../steps/command.js';
-import { delay } from '../steps/delay.js';
-import { selectedValue } from '../steps/step-parts.js';
-import { to } from '../steps/to.js';
-import { type FlowPlan, readStep, type StepPlan, type StepWait, type StepWork } from './flow-plan.js';
-import { waitOfStep } from './flow-waits.js';
+import { findSpelling } from '../../../config/similar-names.ts';
+import type { Retry } from '../../../base/time/backoff.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import type { RuleStep, RuleSteps } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { describe } from '../fields/yaml-nodes.ts';
+import { escalationFields, retriesField, retryFields, stepFields, timesFields } from '../options.ts';
+import { builtInSteps } from '../steps/built-in-steps.ts';
+import { command } from '../steps/command.ts';
+import { delay } from '../steps/delay.ts';
+import { selectedValue } from '../steps/step-parts.ts';
+import { to } from '../steps/to.ts';
+import { type FlowPlan, readStep, type StepPlan, type StepWait, type StepWork } from './flow-plan.ts';
+import { waitOfStep } from './flow-waits.ts';
 
 /** Finds a field of a rule or of a step. */
 type FindField = (name: string) => FileField | undefined;

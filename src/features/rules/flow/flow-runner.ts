@@ -1,16 +1,16 @@
-import { ClusterError, type ErrorCode, readField, withoutCode } from '../../../base/errors.js';
-import { isThenable } from '../../../base/thenable.js';
-import { type Retry, retryDelayMs } from '../../../base/time/backoff.js';
-import { findMissingField } from '../../../expression/missing-fields.js';
-import type { StepReport } from '../api/rule-services.js';
-import type { RuleContext, RuleMessage, RuleNode, RuleValue } from '../api.js';
-import { type OutputPart, partOf } from '../outdated-messages.js';
-import { createRuleCounters } from '../rule-counters.js';
-import { AlarmMessages, findDelay } from '../steps/alarm-messages.js';
-import { NotifySteps } from '../steps/notify-steps.js';
-import { ignoreOutput, isFinal, wait, withRetry } from '../steps/step-parts.js';
-import { canCauseCommand, type FlowPlan, type StepPlan } from './flow-plan.js';
-import { withSpans } from './step-spans.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../../base/errors.ts';
+import { isThenable } from '../../../base/thenable.ts';
+import { type Retry, retryDelayMs } from '../../../base/time/backoff.ts';
+import { findMissingField } from '../../../expression/missing-fields.ts';
+import type { StepReport } from '../api/rule-services.ts';
+import type { RuleContext, RuleMessage, RuleNode, RuleValue } from '../api.ts';
+import { type OutputPart, partOf } from '../outdated-messages.ts';
+import { createRuleCounters } from '../rule-counters.ts';
+import { AlarmMessages, findDelay } from '../steps/alarm-messages.ts';
+import { NotifySteps } from '../steps/notify-steps.ts';
+import { ignoreOutput, isFinal, wait, withRetry } from '../steps/step-parts.ts';
+import { canCauseCommand, type FlowPlan, type StepPlan } from './flow-plan.ts';
+import { withSpans } from './step-spans.ts';
 
 /** Runs all actions of a rule. It never throws or rejects, and returns a promise only if a step waits. */
 export type RunActions = (message: RuleMessage) => Promise<void> | undefined;

@@ -7,12 +7,12 @@
  * stored its output, and so does the acknowledgement. `open`: it waits for something that the acknowledgement does not
  * wait for.
  */
-import type { RuleStep } from '../api.js';
-import { everyMs } from '../steps/every-ms.js';
-import { bridge, stream } from '../steps/queues.js';
-import { to } from '../steps/to.js';
-import { where } from '../steps/where.js';
-import type { FlowPlan, StepPlan, StepWait } from './flow-plan.js';
+import type { RuleStep } from '../api.ts';
+import { everyMs } from '../steps/every-ms.ts';
+import { bridge, stream } from '../steps/queues.ts';
+import { to } from '../steps/to.ts';
+import { where } from '../steps/where.ts';
+import type { FlowPlan, StepPlan, StepWait } from './flow-plan.ts';
 
 /** Classifies how long a step waits. A custom step does not declare this, so it counts as `open`. */
 export function waitOfStep(step: RuleStep): StepWait {

@@ -5,12 +5,12 @@
  * - The memory that an action retains while it waits is charged to the tenant's `TenantQuota`.
  * - While the tenant is suspended, asynchronous actions do not start.
  */
-import type { Budget } from '../../../expression/budget.js';
-import type { RuleValue } from '../api.js';
-import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { withQuota } from '../quota/shared-times.js';
-import { TenantQuota } from '../quota/tenant-quota.js';
-import type { CreateNode, FlowPlan, StepPlan, StepWork } from './flow-plan.js';
+import type { Budget } from '../../../expression/budget.ts';
+import type { RuleValue } from '../api.ts';
+import { messageToHeapBytes } from '../quota/heap-bytes.ts';
+import { withQuota } from '../quota/shared-times.ts';
+import { TenantQuota } from '../quota/tenant-quota.ts';
+import type { CreateNode, FlowPlan, StepPlan, StepWork } from './flow-plan.ts';
 
 /** Fixed CPU cost of running one action. */
 const actionCost = 30;

@@ -1,5 +1,5 @@
-import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
-import type { Tracing } from '../../../io/metrics/tracing.js';
+import type { RuleContext, RuleMessage, RuleNode } from '../api.ts';
+import type { Tracing } from '../../../io/metrics/tracing.ts';
 
 /** Wraps each attempt of an action in a tracing span, if tracing is enabled for the message. */
 export function withSpans(node: RuleNode, { bus, rule }: RuleContext, step: string): RuleNode {

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { isLongInteger } from '../../../base/parse-json.js';
-import type { RuleMessage, RuleValue } from '../api.js';
-import { type OpenWindow, valueBytesMax, estimateStoredBytes } from './key-state.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { isLongInteger } from '../../../base/parse-json.ts';
+import type { RuleMessage, RuleValue } from '../api.ts';
+import { type OpenWindow, valueBytesMax, estimateStoredBytes } from './key-state.ts';
 
 /** The aggregate functions of a window. */
 export const aggregateKinds = [

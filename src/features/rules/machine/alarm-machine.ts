@@ -1,14 +1,14 @@
-import { ClusterError } from '../../../base/errors.js';
-import { findBusTenant, findTenant } from '../../../base/tenant-names.js';
-import { findReconnectDeadlineMs, reconnectGraceMs } from '../../devices/api/machine/reconnect-grace.js';
-import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
-import type { RuleMessage, RuleValue } from '../api.js';
-import { recoverTrend, updateTrend, withTrend } from './alarm-trend.js';
-import { unsetBeforeMs } from './device-clock.js';
-import { type KeyState, toStoredMessage, valueBytesMax, estimateStoredBytes } from './key-state.js';
-import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.js';
-import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.js';
-import { alarmToChangeId, supersedeAlarm } from './superseded-changes.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { findBusTenant, findTenant } from '../../../base/tenant-names.ts';
+import { findReconnectDeadlineMs, reconnectGraceMs } from '../../devices/api/machine/reconnect-grace.ts';
+import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.ts';
+import type { RuleMessage, RuleValue } from '../api.ts';
+import { recoverTrend, updateTrend, withTrend } from './alarm-trend.ts';
+import { unsetBeforeMs } from './device-clock.ts';
+import { type KeyState, toStoredMessage, valueBytesMax, estimateStoredBytes } from './key-state.ts';
+import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.ts';
+import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.ts';
+import { alarmToChangeId, supersedeAlarm } from './superseded-changes.ts';
 
 type Timer = RuleKeyInfo['timers'][number]['kind'];
 

@@ -5,9 +5,9 @@
  * The trend changes with most reports, so it is not part of the stored `Alarm`. A change of the trend alone needs no
  * write, and a node of an earlier release, which would not update it, drops it when it writes the key.
  */
-import { pathToKeys } from '../../../base/value-paths.js';
-import type { Alarm, AlarmReading } from '../api/rule-state.js';
-import type { RuleMessage } from '../api.js';
+import { pathToKeys } from '../../../base/value-paths.ts';
+import type { Alarm, AlarmReading } from '../api/rule-state.ts';
+import type { RuleMessage } from '../api.ts';
 
 /** Where the value of one `AlarmReading` comes from, and what has become of it. */
 export interface TrackedValue {

@@ -12,11 +12,11 @@
  * - 2: the arrival time.
  * - 3: the device's own timestamp, if it sent one.
  */
-import { hashText } from '../../../base/hash.js';
-import { findOrder, isOlder } from '../../devices/api/machine/report-order.js';
-import type { RuleMessage } from '../api.js';
-import type { KeyState, MessagePosition } from './key-state.js';
-import { dayMs } from './window-calendar.js';
+import { hashText } from '../../../base/hash.ts';
+import { findOrder, isOlder } from '../../devices/api/machine/report-order.ts';
+import type { RuleMessage } from '../api.ts';
+import type { KeyState, MessagePosition } from './key-state.ts';
+import { dayMs } from './window-calendar.ts';
 
 /**
  * The start of 2001. An earlier time indicates an unset clock, because clocks without a battery restart at 1970 or

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 
 /** Minimum number of failures to report. Fewer may be a coincidence. */
 const failuresMin = 3;

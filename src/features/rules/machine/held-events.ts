@@ -3,9 +3,9 @@
  * each is held for the time `late` and then passed to its windows in order of event time. An entry is
  * `[timeMs, bytes, inputs, message]`, where `inputs` are the values for the window's aggregates.
  */
-import { type HeldEvent, KeyState, OpenWindow, estimateStoredBytes } from './key-state.js';
-import { addToWindows } from './open-windows.js';
-import type { WindowPlan } from './rule-plan.js';
+import { type HeldEvent, KeyState, OpenWindow, estimateStoredBytes } from './key-state.ts';
+import { addToWindows } from './open-windows.ts';
+import type { WindowPlan } from './rule-plan.ts';
 
 /**
  * Limits of the buffer. It is part of the key's record, which is rewritten often. Beyond a limit, the oldest event is

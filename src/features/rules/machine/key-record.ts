@@ -3,10 +3,10 @@
  * has a header, the times and the numbers of the open windows as varints, and then, only if needed, all other values
  * encoded by the codec. Earlier releases read these records too, so the layout must stay compatible.
  */
-import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { KeyState, OpenWindow } from './key-state.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { KeyState, OpenWindow } from './key-state.ts';
 
 /** Format version, which is the first byte of every record of a rule. */
 export const recordVersion = 1;

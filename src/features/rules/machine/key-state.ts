@@ -1,8 +1,8 @@
-import { dataDepthMax, isData, toDataOfThisRealm, isMap, isSet } from '../../../base/data.js';
-import type { ReportOrder } from '../../devices/api/machine/report-order.js';
-import type { Alarm } from '../api/rule-state.js';
-import type { RuleMessage } from '../api.js';
-import type { AlarmTrend } from './alarm-trend.js';
+import { dataDepthMax, isData, toDataOfThisRealm, isMap, isSet } from '../../../base/data.ts';
+import type { ReportOrder } from '../../devices/api/machine/report-order.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import type { RuleMessage } from '../api.ts';
+import type { AlarmTrend } from './alarm-trend.ts';
 
 /**
  * Each new key copies this empty array instead of using the literal `[]`. V8 tracks how long the objects of each

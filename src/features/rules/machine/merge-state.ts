@@ -8,11 +8,11 @@
  * Two times of a state matter here. `usedMs` is when its last event arrived. `heardMs` is set only if the rule has a
  * `silent` alarm, which is raised when a device stops sending.
  */
-import type { Alarm } from '../api/rule-state.js';
-import { isOlderPosition } from './device-clock.js';
-import type { KeyState } from './key-state.js';
-import type { RulePlan } from './rule-plan.js';
-import { hasSuperseded, mergeSuperseded } from './superseded-changes.js';
+import type { Alarm } from '../api/rule-state.ts';
+import { isOlderPosition } from './device-clock.ts';
+import type { KeyState } from './key-state.ts';
+import type { RulePlan } from './rule-plan.ts';
+import { hasSuperseded, mergeSuperseded } from './superseded-changes.ts';
 
 /**
  * How much the times of one event can differ between two sides. Each state is converted from the clock of another node

@@ -1,6 +1,6 @@
-import { applyReading, type Meter, undoWrongReadings } from '../../history/api/machine/meter.js';
-import type { Aggregate } from './aggregates.js';
-import type { KeyState } from './key-state.js';
+import { applyReading, type Meter, undoWrongReadings } from '../../history/api/machine/meter.ts';
+import type { Aggregate } from './aggregates.ts';
+import type { KeyState } from './key-state.ts';
 
 /**
  * Implements the aggregate `delta` of a window, which computes the consumption from a cumulative meter: the readings

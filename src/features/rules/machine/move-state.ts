@@ -2,9 +2,9 @@
  * Converts the stored state of one key of a rule when its context changes: to the clock of another node, or to a new
  * version of the rule.
  */
-import { findGraceMs } from './alarm-machine.js';
-import { KeyState } from './key-state.js';
-import type { RulePlan } from './rule-plan.js';
+import { findGraceMs } from './alarm-machine.ts';
+import { KeyState } from './key-state.ts';
+import type { RulePlan } from './rule-plan.ts';
 
 /**
  * Converts a state to a clock that is `shiftMs` ahead of the one that wrote it, so that each timer keeps its remaining

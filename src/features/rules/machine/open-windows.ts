@@ -3,10 +3,10 @@
  * clock, and may overlap. Without one, a window begins with its first event, and each event extends it by `idleMs`, up
  * to `maxMs`.
  */
-import { addInputs } from './aggregates.js';
-import { type KeyState, OpenWindow } from './key-state.js';
-import { toIncreases } from './meters.js';
-import type { WindowPlan } from './rule-plan.js';
+import { addInputs } from './aggregates.ts';
+import { type KeyState, OpenWindow } from './key-state.ts';
+import { toIncreases } from './meters.ts';
+import type { WindowPlan } from './rule-plan.ts';
 
 /**
  * Adds an event to each window that contains its time, and opens missing windows. `inputs` has the event's value for

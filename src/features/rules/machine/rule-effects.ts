@@ -1,7 +1,7 @@
-import type { RuleMessage } from '../api.js';
-import type { Alarm } from '../api/rule-state.js';
-import type { KeyState } from './key-state.js';
-import type { RaiseContext, RulePlan } from './rule-plan.js';
+import type { RuleMessage } from '../api.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import type { KeyState } from './key-state.ts';
+import type { RaiseContext, RulePlan } from './rule-plan.ts';
 
 /** A message for the actions of a stateful rule. */
 export interface KeyOutput extends RuleMessage {

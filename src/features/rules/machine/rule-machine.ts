@@ -1,9 +1,9 @@
-import { ClusterError } from '../../../base/errors.js';
-import { skewMsMax } from '../../devices/api/machine/report-order.js';
-import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
-import type { RuleMessage } from '../api.js';
-import { readInputs, windowToResults } from './aggregates.js';
-import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { skewMsMax } from '../../devices/api/machine/report-order.ts';
+import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.ts';
+import type { RuleMessage } from '../api.ts';
+import { readInputs, windowToResults } from './aggregates.ts';
+import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.ts';
 import {
   findPosition,
   isOlderPosition,
@@ -11,8 +11,8 @@ import {
   limitArrival,
   newestMs,
   recordLateEvent,
-} from './device-clock.js';
-import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.js';
+} from './device-clock.ts';
+import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.ts';
 import {
   type HeldEvent,
   KeyState,
@@ -21,11 +21,11 @@ import {
   toStoredMessage,
   valueBytesMax,
   estimateStoredBytes,
-} from './key-state.js';
-import { addToWindows, createWindow, findEmptyEnd } from './open-windows.js';
-import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.js';
-import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
-import { dayMs } from './window-calendar.js';
+} from './key-state.ts';
+import { addToWindows, createWindow, findEmptyEnd } from './open-windows.ts';
+import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.ts';
+import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.ts';
+import { dayMs } from './window-calendar.ts';
 
 /**
  * If the cron schedule of a rule (`at`) is overdue by more than this, it fires once instead of once per missed time.

@@ -1,9 +1,9 @@
-import type { ThingModel } from '../../devices/api/product.js';
-import type { Alarm, AlarmSeverity } from '../api/rule-state.js';
-import type { RuleMessage, RuleValue } from '../api.js';
-import type { Aggregate } from './aggregates.js';
-import type { ReadTracked, TrackedValue } from './alarm-trend.js';
-import type { WindowCalendar } from './window-calendar.js';
+import type { ThingModel } from '../../devices/api/product.ts';
+import type { Alarm, AlarmSeverity } from '../api/rule-state.ts';
+import type { RuleMessage, RuleValue } from '../api.ts';
+import type { Aggregate } from './aggregates.ts';
+import type { ReadTracked, TrackedValue } from './alarm-trend.ts';
+import type { WindowCalendar } from './window-calendar.ts';
 
 /**
  * The compiled part of a rule that processes an event before the actions run. `PlanReader` builds it from the YAML, and

@@ -3,9 +3,9 @@
  * merely behind. The key therefore also remembers the changes that it has superseded, as hashes of their output ids.
  * Unlike timestamps, these do not depend on the clocks of the two sides.
  */
-import { hashText } from '../../../base/hash.js';
-import type { Alarm } from '../api/rule-state.js';
-import type { KeyState } from './key-state.js';
+import { hashText } from '../../../base/hash.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import type { KeyState } from './key-state.ts';
 
 /**
  * Each remembered change adds five bytes to the record. A side that is further behind counts as diverged, so the end of

@@ -1,5 +1,5 @@
-import { must } from '../../../base/assert.js';
-import { TimerQueue } from '../../../base/time/timer-queue.js';
+import { must } from '../../../base/assert.ts';
+import { TimerQueue } from '../../../base/time/timer-queue.ts';
 
 /** Deadlines are rounded up to a multiple of this, so that many keys share one timer entry. */
 const tickMs = 50;

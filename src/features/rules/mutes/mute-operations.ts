@@ -1,18 +1,18 @@
-import type { DeviceSet } from '../../../cluster/access/scope.js';
-import { duration, fields } from '../../../config/kinds.js';
-import { textToTime } from '../../../base/date-text.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { flag, optional, required, nonNegativeInteger } from '../../../host/operations/inputs.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import type { OperationRequest } from '../../../host/operations/operation-request.js';
-import { readName } from '../../../host/operations/tenant-call.js';
-import type { Mute, MuteChange, MuteRequest, MuteTarget } from '../api/rule-state.js';
-import { muteToLine } from '../commands/alarm-lines.js';
-import { mutesWire, muteWire, unmuteWire } from './mutes-contract.js';
-import { targetNames } from './read-mute.js';
+import type { DeviceSet } from '../../../cluster/access/scope.ts';
+import { duration, fields } from '../../../config/kinds.ts';
+import { textToTime } from '../../../base/date-text.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { flag, optional, required, nonNegativeInteger } from '../../../host/operations/inputs.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import type { OperationRequest } from '../../../host/operations/operation-request.ts';
+import { readName } from '../../../host/operations/tenant-call.ts';
+import type { Mute, MuteChange, MuteRequest, MuteTarget } from '../api/rule-state.ts';
+import { muteToLine } from '../commands/alarm-lines.ts';
+import { mutesWire, muteWire, unmuteWire } from './mutes-contract.ts';
+import { targetNames } from './read-mute.ts';
 
 const manage = { right: ['manage', 'alarms'] } as const;
 const target = {

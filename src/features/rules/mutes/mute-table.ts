@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import type { Mute } from '../api/rule-state.js';
-import type { KeyState } from '../machine/key-state.js';
-import type { FindMute } from '../machine/rule-effects.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import type { Mute } from '../api/rule-state.ts';
+import type { KeyState } from '../machine/key-state.ts';
+import type { FindMute } from '../machine/rule-effects.ts';
 
 /**
  * A mute as nodes store it. A mute that was ended early stays as a tombstone until `untilMs`, so that a node that was

@@ -1,10 +1,10 @@
-import { type Labels, selects } from '../../../cluster/access/scope.js';
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { readField } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { eachPageOfDevices, findStateName } from '../../devices/api/device-attributes.js';
+import { type Labels, selects } from '../../../cluster/access/scope.ts';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { readField } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { eachPageOfDevices, findStateName } from '../../devices/api/device-attributes.ts';
 
 /** Maximum number of selectors per directory query. The directory compares each record with each selector. */
 const selectorsPerList = 16;

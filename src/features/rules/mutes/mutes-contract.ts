@@ -1,6 +1,6 @@
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { defineWire, idempotent } from '../../../host/operations/wire.js';
-import type { Mute, MuteChange, MuteRequest } from '../api/rule-state.js';
+import { call, defineService } from '../../../cluster/rpc/contract.ts';
+import { defineWire, idempotent } from '../../../host/operations/wire.ts';
+import type { Mute, MuteChange, MuteRequest } from '../api/rule-state.ts';
 
 /** Adds `tenant` to the input of a call. If it is set, the call reaches only the mutes of that tenant. */
 export type OfTenant<Input = object> = Input & { readonly tenant?: string | undefined };

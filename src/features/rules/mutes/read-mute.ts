@@ -1,10 +1,10 @@
-import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { toName } from '../../devices/api/device-names.js';
-import type { Mute, MuteTarget } from '../api/rule-state.js';
-import { findStringField } from '../state/alarm-requests.js';
+import { isLabelSelector } from '../../../cluster/access/scope.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { toName } from '../../devices/api/device-names.ts';
+import type { Mute, MuteTarget } from '../api/rule-state.ts';
+import { findStringField } from '../state/alarm-requests.ts';
 
 /** The fields that select the alarms of a mute. */
 export const targetNames = ['rule', 'device', 'product', 'label'] as const;

@@ -1,20 +1,20 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import { dueNowMs } from '../../../base/time/cautious-time.js';
-import { byMethod, findMissingCapability } from '../../../host/capabilities.js';
-import { GossipedMap } from '../../../host/gossiped-map.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import { eachPageOfDevices } from '../../devices/api/device-attributes.js';
-import type { Mute, MuteChange } from '../api/rule-state.js';
-import { peersContract } from '../cluster/peers-contract.js';
-import { findStringField } from '../state/alarm-requests.js';
-import { type MuteRecord, MuteTable } from './mute-table.js';
-import { MutedLabels } from './muted-labels.js';
-import { mutesContract } from './mutes-contract.js';
-import { readMute } from './read-mute.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import { dueNowMs } from '../../../base/time/cautious-time.ts';
+import { byMethod, findMissingCapability } from '../../../host/capabilities.ts';
+import { GossipedMap } from '../../../host/gossiped-map.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import { eachPageOfDevices } from '../../devices/api/device-attributes.ts';
+import type { Mute, MuteChange } from '../api/rule-state.ts';
+import { peersContract } from '../cluster/peers-contract.ts';
+import { findStringField } from '../state/alarm-requests.ts';
+import { type MuteRecord, MuteTable } from './mute-table.ts';
+import { MutedLabels } from './muted-labels.ts';
+import { mutesContract } from './mutes-contract.ts';
+import { readMute } from './read-mute.ts';
 
 /** Name of the state table that stores the mutes. */
 export const mutesTable = 'alarm-mutes-1';

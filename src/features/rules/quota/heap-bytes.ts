@@ -1,5 +1,5 @@
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import type { RuleMessage } from '../api.js';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import type { RuleMessage } from '../api.ts';
 
 /**
  * Fixed overhead of a message: the object, its headers and captures, and the queue entries and promises that refer to

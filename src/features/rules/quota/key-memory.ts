@@ -1,5 +1,5 @@
-import { decodedFactor } from '../state/state-capacity.js';
-import type { TenantQuota } from './tenant-quota.js';
+import { decodedFactor } from '../state/state-capacity.ts';
+import type { TenantQuota } from './tenant-quota.ts';
 
 /** Overhead of a key besides its record: its entries in placement, in the timers and in `KeyMemory`. */
 const keyBytes = 300;

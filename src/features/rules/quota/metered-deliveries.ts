@@ -1,6 +1,6 @@
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import type { RuleRunnerDeps } from '../runner-options.js';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
+import type { RuleRunnerDeps } from '../runner-options.ts';
 
 type Bus = RuleRunnerDeps['bus'];
 

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import { type Live, LiveList } from '../../../base/collections/live-list.js';
-import { tenantWaitingMax, tenantWaitingOf } from '../../../cluster/access/tenant-waiting.js';
-import type { TenantQuota } from './tenant-quota.js';
+import type { Clock } from '../../../base/clock.ts';
+import { type Live, LiveList } from '../../../base/collections/live-list.ts';
+import { tenantWaitingMax, tenantWaitingOf } from '../../../cluster/access/tenant-waiting.ts';
+import type { TenantQuota } from './tenant-quota.ts';
 
 /** Limit on the open events of all rules of a tenant. A healthy load stays below it. */
 const openEventsMax = 8192;

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { hashText } from '../../../base/hash.js';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { hashText } from '../../../base/hash.ts';
 
 /** A map that may evict keys. */
 export type SharedTable<Value> = Pick<BoundedMap<string, Value>, 'get' | 'has' | 'set' | 'delete'>;

@@ -2,10 +2,10 @@
  * Lets the steps that throttle with `every` keep their time per key within the memory quota of a tenant. The quota
  * travels in the context of the step.
  */
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { KeyTimes } from '../../../base/time/rate-limit.js';
-import type { RuleContext } from '../api.js';
-import { TenantQuota } from './tenant-quota.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { KeyTimes } from '../../../base/time/rate-limit.ts';
+import type { RuleContext } from '../api.ts';
+import { TenantQuota } from './tenant-quota.ts';
 
 /** Adds the quota of a tenant to the context of a step. */
 export function withQuota(context: RuleContext, quota: TenantQuota): RuleContext & { readonly quota: TenantQuota } {

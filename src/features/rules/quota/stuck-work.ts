@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import { perClock } from '../../../base/time/per-clock.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
+import type { Clock } from '../../../base/clock.ts';
+import { perClock } from '../../../base/time/per-clock.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
 
 /** A stream, bridge or server that accepts nothing for this long is stuck, and not just waiting for a failover. */
 export const stuckAfterMs = 10_000;

@@ -1,6 +1,6 @@
-import type { CancelToken } from '../../../base/cancel.js';
-import { ClusterError } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
 
 /** Whether a tenant is suspended. During a suspension its rules pause, and their outputs and steps wait. */
 export class Suspension {

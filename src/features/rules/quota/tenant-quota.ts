@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Budget } from '../../../expression/budget.js';
-import { SharedTables } from './shared-tables.js';
-import { Suspension } from './suspension.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Budget } from '../../../expression/budget.ts';
+import { SharedTables } from './shared-tables.ts';
+import { Suspension } from './suspension.ts';
 
 /**
  * The parts of `ruleBytesMax`, each with its fraction and its name in error messages. They have separate limits, so

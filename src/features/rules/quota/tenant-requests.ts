@@ -1,12 +1,12 @@
-import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import { type Live, LiveList } from '../../../base/collections/live-list.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { perClock } from '../../../base/time/per-clock.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import type { Concern } from '../../../host/node-health.js';
-import { awaitTurnToAbort, stuckAfterMs } from './stuck-work.js';
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { type Live, LiveList } from '../../../base/collections/live-list.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { perClock } from '../../../base/time/per-clock.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import type { Concern } from '../../../host/node-health.ts';
+import { awaitTurnToAbort, stuckAfterMs } from './stuck-work.ts';
 
 /**
  * Maximum number of concurrent requests from the rules of a tenant to one server. A single rule may use all of them.

@@ -1,10 +1,10 @@
-import { findTenant, toOwnName } from '../../../base/tenant-names.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { Placement } from '../../../state/placement/api.js';
-import type { Alarm, AlarmDelivery, AlarmPage } from '../api/rule-state.js';
-import { createLocalHost } from '../cluster/local-host.js';
-import { receiversOf } from './node-receivers.js';
-import { queryDeliveries, queueToRole } from './stored-queue.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { Placement } from '../../../state/placement/api.ts';
+import type { Alarm, AlarmDelivery, AlarmPage } from '../api/rule-state.ts';
+import { createLocalHost } from '../cluster/local-host.ts';
+import { receiversOf } from './node-receivers.ts';
+import { queryDeliveries, queueToRole } from './stored-queue.ts';
 
 /**
  * Adds to each alarm of a page the delivery status of its notifications. They are in the message queue of its rule, and

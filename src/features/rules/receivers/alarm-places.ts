@@ -1,8 +1,8 @@
-import { type AlarmNames, alarmToDevice } from '../../../cluster/access/alarm-device.js';
-import type { Alarm } from '../api/rule-state.js';
-import { rankOf } from './machine/alarm-rank.js';
-import { placeOf } from './machine/alarm-place.js';
-import type { MessageQueue, QueuedMessage } from './machine/message-queue.js';
+import { type AlarmNames, alarmToDevice } from '../../../cluster/access/alarm-device.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { rankOf } from './machine/alarm-rank.ts';
+import { placeOf } from './machine/alarm-place.ts';
+import type { MessageQueue, QueuedMessage } from './machine/message-queue.ts';
 
 /** Returns what an alarm of an edge has in common with its twin at the hub. An alarm without a device has no twin. */
 export function placeWithDevice(alarm: AlarmNames): string {

@@ -2,15 +2,15 @@
  * Formats alarm changes as the title and the text of a notification, such as a mail or a chat message. One message can
  * carry many alarms, so they are grouped into sections, and only counted where the size limit requires it.
  */
-import { findAlarmDevice } from '../../../cluster/access/alarm-device.js';
-import { timeToText } from '../../../base/date-text.js';
-import { readField } from '../../../base/errors.js';
-import { escapeControls } from '../../../base/log-text.js';
-import { toJson } from '../../../base/plain-json.js';
-import { utf8Length } from '../../../base/text.js';
-import { addsToReason, findReasonText, findValueText, namesAcknowledger } from '../api/alarm-value.js';
-import type { Alarm } from '../api/rule-state.js';
-import { rankOf } from './machine/alarm-rank.js';
+import { findAlarmDevice } from '../../../cluster/access/alarm-device.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { readField } from '../../../base/errors.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { utf8Length } from '../../../base/text.ts';
+import { addsToReason, findReasonText, findValueText, namesAcknowledger } from '../api/alarm-value.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { rankOf } from './machine/alarm-rank.ts';
 
 /** An alarm with the display name and the site of its device. */
 export type NamedAlarm = Alarm & {

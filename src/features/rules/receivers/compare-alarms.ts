@@ -1,12 +1,12 @@
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { eachPage } from '../../../host/operations/paging.js';
-import type { Alarm } from '../api/rule-state.js';
-import { activeAlarms } from '../cluster/cluster-alarms.js';
-import { peersContract } from '../cluster/peers-contract.js';
-import { placeOf } from './machine/alarm-place.js';
-import { SentByEdges } from './sent-by-edges.js';
-import { type StoredQueue, toQueuedAlarm } from './stored-queue.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { activeAlarms } from '../cluster/cluster-alarms.ts';
+import { peersContract } from '../cluster/peers-contract.ts';
+import { placeOf } from './machine/alarm-place.ts';
+import { SentByEdges } from './sent-by-edges.ts';
+import { type StoredQueue, toQueuedAlarm } from './stored-queue.ts';
 
 const pageMax = 500;
 

@@ -4,17 +4,17 @@
  *
  * If the hub's rule has the same alarm, its *twin*, the queue decides which of the two is news (see `isCoveredBy`).
  */
-import { withoutUndefined } from '../../../base/option-checks.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { callWire } from '../../../host/operations/call-nodes.js';
-import { edgeStatesWire } from '../../edge/api/edge-info.js';
-import type { Alarm } from '../api/rule-state.js';
-import { activeAlarms } from '../cluster/cluster-alarms.js';
-import { isSentByEdge } from '../edges/announced-at-edge.js';
-import { edgeTimeoutMs } from '../edges/edge-alarms-contract.js';
-import { findTwins, readKnownAlarms } from '../edges/with-edge-alarms.js';
-import { toCleared } from './compare-alarms.js';
-import { type StoredQueue, toQueuedAlarm } from './stored-queue.js';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { callWire } from '../../../host/operations/call-nodes.ts';
+import { edgeStatesWire } from '../../edge/api/edge-info.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { activeAlarms } from '../cluster/cluster-alarms.ts';
+import { isSentByEdge } from '../edges/announced-at-edge.ts';
+import { edgeTimeoutMs } from '../edges/edge-alarms-contract.ts';
+import { findTwins, readKnownAlarms } from '../edges/with-edge-alarms.ts';
+import { toCleared } from './compare-alarms.ts';
+import { type StoredQueue, toQueuedAlarm } from './stored-queue.ts';
 
 const announceMax = 500;
 

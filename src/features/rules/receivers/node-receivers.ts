@@ -1,18 +1,18 @@
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
-import type { Placement } from '../../../state/placement/api.js';
-import { placementOf } from '../../../state/placement/feature.js';
-import { createLocalHost } from '../cluster/local-host.js';
-import type { Announced } from '../../edge/api/alarm-channel.js';
-import { checkAnnouncedAtEdge } from '../edges/announced-at-edge.js';
-import type { Alarm, ReceiverInfo, ReceiverTest } from '../api/rule-state.js';
-import { receiversContract } from './receiver-operations.js';
-import type { ReceiverSettings } from './receiver-settings.js';
-import { RunningReceiver } from './running-receiver.js';
-import type { QueueHost } from './stored-queue.js';
-import { isIsolated } from '../../../host/isolated.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
+import type { Placement } from '../../../state/placement/api.ts';
+import { placementOf } from '../../../state/placement/feature.ts';
+import { createLocalHost } from '../cluster/local-host.ts';
+import type { Announced } from '../../edge/api/alarm-channel.ts';
+import { checkAnnouncedAtEdge } from '../edges/announced-at-edge.ts';
+import type { Alarm, ReceiverInfo, ReceiverTest } from '../api/rule-state.ts';
+import { receiversContract } from './receiver-operations.ts';
+import type { ReceiverSettings } from './receiver-settings.ts';
+import { RunningReceiver } from './running-receiver.ts';
+import type { QueueHost } from './stored-queue.ts';
+import { isIsolated } from '../../../host/isolated.ts';
 
 /** Returns the receivers of a node. Nothing is started until the first receiver exists. */
 export const receiversOf = perNode('receivers', (host) => new NodeReceivers(host));

@@ -13,9 +13,9 @@ import {
   list,
   map,
   text,
-} from '../../../config/kinds.js';
-import { alarmSeverities } from '../api/rule-state.js';
-import { oneAddress } from '../options.js';
+} from '../../../config/kinds.ts';
+import { alarmSeverities } from '../api/rule-state.ts';
+import { oneAddress } from '../options.ts';
 
 const address = text({ pattern: oneAddress, expected: 'a mail address' });
 const url = lateSecret({ required: true, expected: 'a URL that begins with http:// or https://' });

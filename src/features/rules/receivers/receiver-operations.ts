@@ -1,15 +1,15 @@
-import { call } from '../../../cluster/rpc/contract.js';
-import { fields } from '../../../config/kinds.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findOwnName } from '../../../base/tenant-names.js';
-import { defineCommand, defineGroup } from '../../../host/commands/command.js';
-import { nodesOf } from '../../../host/operations/call-nodes.js';
-import { required } from '../../../host/operations/inputs.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import { readName } from '../../../host/operations/tenant-call.js';
-import { contractOf, defineWire, idempotent } from '../../../host/operations/wire.js';
-import { receiverToLine } from '../commands/alarm-lines.js';
-import type { ReceiverInfo, ReceiverTest } from '../api/rule-state.js';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { fields } from '../../../config/kinds.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findOwnName } from '../../../base/tenant-names.ts';
+import { defineCommand, defineGroup } from '../../../host/commands/command.ts';
+import { nodesOf } from '../../../host/operations/call-nodes.ts';
+import { required } from '../../../host/operations/inputs.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import { readName } from '../../../host/operations/tenant-call.ts';
+import { contractOf, defineWire, idempotent } from '../../../host/operations/wire.ts';
+import { receiverToLine } from '../commands/alarm-lines.ts';
+import type { ReceiverInfo, ReceiverTest } from '../api/rule-state.ts';
 
 const service = {
   name: 'scalebus.receivers',

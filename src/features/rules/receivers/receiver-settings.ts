@@ -1,12 +1,12 @@
-import type { Resolved } from '../../../config/field.js';
-import { readDocument } from '../../../config/read.js';
-import type { LateSecret } from '../../../config/secret-text.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { ResourceDocument } from '../../../host/resource-kind.js';
-import { selectsNodes } from '../../../state/resources/api/open-document.js';
-import type { TenantReach } from '../fields/file-field.js';
-import { secretMark, secretNames, toOutline } from '../fields/read-secret.js';
-import { receiverResource } from './options.js';
+import type { Resolved } from '../../../config/field.ts';
+import { readDocument } from '../../../config/read.ts';
+import type { LateSecret } from '../../../config/secret-text.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { ResourceDocument } from '../../../host/resource-kind.ts';
+import { selectsNodes } from '../../../state/resources/api/open-document.ts';
+import type { TenantReach } from '../fields/file-field.ts';
+import { secretMark, secretNames, toOutline } from '../fields/read-secret.ts';
+import { receiverResource } from './options.ts';
 
 /** The receiver types. A receiver document has exactly one of these fields. */
 export const receiverTypes = ['mail', 'webhook', 'slack', 'teams', 'telegram', 'dingtalk', 'wecom'] as const;

@@ -1,20 +1,20 @@
-import { must } from '../../../base/assert.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { ClusterError, withoutCode } from '../../../base/errors.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { utf8Length } from '../../../base/text.js';
-import type { Alarm } from '../api/rule-state.js';
-import { dayMs } from '../machine/window-calendar.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { RuleRunnerDeps } from '../runner-options.js';
-import { isAlarm } from '../state/note-alarm.js';
-import { AlarmMessages, toStepItemId } from '../steps/alarm-messages.js';
-import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from '../steps/notify-steps.js';
-import { readDeferred, readRetryAfterMs } from '../steps/retry-after.js';
-import { isFinal } from '../steps/step-parts.js';
-import { placeOf } from './machine/alarm-place.js';
-import { type Batch, narrowTo, type QueuedMessage, sendBackoff, type SendResult } from './machine/message-queue.js';
-import { StoredQueue, toQueuedAlarm } from './stored-queue.js';
+import { must } from '../../../base/assert.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { ClusterError, withoutCode } from '../../../base/errors.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { utf8Length } from '../../../base/text.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { dayMs } from '../machine/window-calendar.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { RuleRunnerDeps } from '../runner-options.ts';
+import { isAlarm } from '../state/note-alarm.ts';
+import { AlarmMessages, toStepItemId } from '../steps/alarm-messages.ts';
+import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from '../steps/notify-steps.ts';
+import { readDeferred, readRetryAfterMs } from '../steps/retry-after.ts';
+import { isFinal } from '../steps/step-parts.ts';
+import { placeOf } from './machine/alarm-place.ts';
+import { type Batch, narrowTo, type QueuedMessage, sendBackoff, type SendResult } from './machine/message-queue.ts';
+import { StoredQueue, toQueuedAlarm } from './stored-queue.ts';
 
 /** Maximum number of alarms per call to a queue, for when a rule ends many alarms together. */
 const announceMax = 500;

@@ -1,17 +1,17 @@
-import type { LateSecret } from '../../../config/secret-text.js';
-import { must } from '../../../base/assert.js';
-import { bytesToBase64 } from '../../../base/base64.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { toJson } from '../../../base/plain-json.js';
-import type { Secrets } from '../../../base/secrets.js';
-import { textToBytes } from '../../../base/text.js';
-import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.js';
-import type { HttpResponse, RuleServices } from '../api/rule-services.js';
-import type { Alarm } from '../api/rule-state.js';
-import { toRetryAfter } from '../steps/retry-after.js';
-import { UsedSecrets } from '../steps/used-secrets.js';
-import { addressOf, httpUrl, type ReceiverSettings, type ReceiverType } from './receiver-settings.js';
+import type { LateSecret } from '../../../config/secret-text.ts';
+import { must } from '../../../base/assert.ts';
+import { bytesToBase64 } from '../../../base/base64.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import type { Secrets } from '../../../base/secrets.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.ts';
+import type { HttpResponse, RuleServices } from '../api/rule-services.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { toRetryAfter } from '../steps/retry-after.ts';
+import { UsedSecrets } from '../steps/used-secrets.ts';
+import { addressOf, httpUrl, type ReceiverSettings, type ReceiverType } from './receiver-settings.ts';
 
 /**
  * One outgoing message of a receiver, which is a resource that sends alarms to a mailbox, a webhook or a chat.

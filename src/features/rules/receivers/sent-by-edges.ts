@@ -1,11 +1,11 @@
-import type { HostNode } from '../../../host/host-node.js';
-import type { Alarm } from '../api/rule-state.js';
-import { isSentByEdge } from '../edges/announced-at-edge.js';
-import { type KnownAlarms, readKnownAlarms } from '../edges/with-edge-alarms.js';
-import { placeWithDevice } from './alarm-places.js';
-import { placeOf } from './machine/alarm-place.js';
-import { edgeLine, type QueuedMessage } from './machine/message-queue.js';
-import type { StoredQueue } from './stored-queue.js';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import { isSentByEdge } from '../edges/announced-at-edge.ts';
+import { type KnownAlarms, readKnownAlarms } from '../edges/with-edge-alarms.ts';
+import { placeWithDevice } from './alarm-places.ts';
+import { placeOf } from './machine/alarm-place.ts';
+import { edgeLine, type QueuedMessage } from './machine/message-queue.ts';
+import type { StoredQueue } from './stored-queue.ts';
 
 const outcome = { state: 'sent', failures: 0 } as const;
 

@@ -1,26 +1,26 @@
-import { CancelSource, type CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { toJson } from '../../../base/plain-json.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { Alarm as Timer } from '../../../base/time/alarm.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import { cautiousMs } from '../../../base/time/cautious-time.js';
-import { tenantWaitingOf } from '../../../cluster/access/tenant-waiting.js';
-import type { Concern, NodeHealth } from '../../../host/node-health.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { CallResult, Placement, PlacementRole, RecordSide } from '../../../state/placement/api.js';
-import type { Announced } from '../../edge/api/alarm-channel.js';
-import type { Alarm, AlarmDelivery } from '../api/rule-state.js';
-import type { RoleName } from '../state/role-names.js';
-import { createLocalRole, readList, type RuleRole, type SlotChange, writeList } from '../state/rule-role.js';
-import { findFollowedTwin, isCoveredBy, placeOfChange } from './alarm-places.js';
-import { rankOf } from './machine/alarm-rank.js';
-import { placeOf } from './machine/alarm-place.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { Alarm as Timer } from '../../../base/time/alarm.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import { cautiousMs } from '../../../base/time/cautious-time.ts';
+import { tenantWaitingOf } from '../../../cluster/access/tenant-waiting.ts';
+import type { Concern, NodeHealth } from '../../../host/node-health.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { CallResult, Placement, PlacementRole, RecordSide } from '../../../state/placement/api.ts';
+import type { Announced } from '../../edge/api/alarm-channel.ts';
+import type { Alarm, AlarmDelivery } from '../api/rule-state.ts';
+import type { RoleName } from '../state/role-names.ts';
+import { createLocalRole, readList, type RuleRole, type SlotChange, writeList } from '../state/rule-role.ts';
+import { findFollowedTwin, isCoveredBy, placeOfChange } from './alarm-places.ts';
+import { rankOf } from './machine/alarm-rank.ts';
+import { placeOf } from './machine/alarm-place.ts';
 import {
   type Arrival,
   type Batch,
@@ -29,7 +29,7 @@ import {
   type QueuedMessage,
   type QueueSummary,
   type SendResult,
-} from './machine/message-queue.js';
+} from './machine/message-queue.ts';
 
 /** The services that all queues of a node share. */
 export interface QueueHost {

@@ -1,12 +1,12 @@
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { must } from '../../../base/assert.js';
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import type { WorkMeter } from '../../../expression/work-meter.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { RuleScheduler } from './rule-scheduler.js';
-import { OperatorQueue } from './operator-queue.js';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { must } from '../../../base/assert.ts';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { WorkMeter } from '../../../expression/work-meter.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import { messageToHeapBytes } from '../quota/heap-bytes.ts';
+import { RuleScheduler } from './rule-scheduler.ts';
+import { OperatorQueue } from './operator-queue.ts';
 
 export interface EventGateDeps {
   readonly clock: Clock;

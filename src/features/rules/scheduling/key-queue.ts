@@ -1,11 +1,11 @@
-import type { Clock } from '../../../base/clock.js';
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import type { ForwardedEvent } from '../state/event-forwarder.js';
-import type { OwnedSlot } from '../state/owned-slot.js';
-import type { RuleScheduler } from './rule-scheduler.js';
-import { OperatorQueue } from './operator-queue.js';
+import type { Clock } from '../../../base/clock.ts';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import { messageToHeapBytes } from '../quota/heap-bytes.ts';
+import type { ForwardedEvent } from '../state/event-forwarder.ts';
+import type { OwnedSlot } from '../state/owned-slot.ts';
+import type { RuleScheduler } from './rule-scheduler.ts';
+import { OperatorQueue } from './operator-queue.ts';
 
 export interface KeyQueueDeps {
   readonly clock: Clock;

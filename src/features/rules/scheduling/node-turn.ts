@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import { perClock } from '../../../base/time/per-clock.js';
-import { endTurnWith, SliceQueue } from '../../../base/time/slices.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
+import type { Clock } from '../../../base/clock.ts';
+import { perClock } from '../../../base/time/per-clock.ts';
+import { endTurnWith, SliceQueue } from '../../../base/time/slices.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
 
 /** Expression steps that all rules of the operator may use in one turn of the event loop before their work pauses. */
 export const turnSteps = 200_000;

@@ -1,11 +1,11 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import { withoutCode, ClusterError } from '../../../base/errors.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import { NodeTurn } from './node-turn.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import { withoutCode, ClusterError } from '../../../base/errors.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import { NodeTurn } from './node-turn.ts';
 
 export interface OperatorQueueDeps<Item> {
   readonly clock: Clock;

@@ -1,8 +1,8 @@
-import { isData } from '../../../base/data.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { findKnownBytes, isHeavy, rememberBytes } from '../../../io/codec/known-bytes.js';
-import { packPlainInSlices } from '../../../io/codec/sliced-writer.js';
-import { ValueSnapshot } from '../../../io/codec/value-snapshot.js';
+import { isData } from '../../../base/data.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { findKnownBytes, isHeavy, rememberBytes } from '../../../io/codec/known-bytes.ts';
+import { packPlainInSlices } from '../../../io/codec/sliced-writer.ts';
+import { ValueSnapshot } from '../../../io/codec/value-snapshot.ts';
 
 /**
  * Encodes a large result of a rule's expression ahead of time, yielding to the event loop in between, and caches the

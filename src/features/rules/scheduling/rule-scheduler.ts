@@ -3,13 +3,13 @@
  * evaluator, which a `WorkMeter` counts. A *turn* is one iteration of the event loop. The scheduler is used for the
  * rules of the *operator*, that is, rules that belong to no tenant. A tenant's rule is limited by its quota instead.
  */
-import type { CancelToken } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { endTurnWith, type Sliced } from '../../../base/time/slices.js';
-import type { FinishedResults, UnfinishedEvaluation, WorkMeter } from '../../../expression/work-meter.js';
-import { NodeTurn, turnSteps } from './node-turn.js';
-import { packResult } from './pack-result.js';
+import type { CancelToken } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { endTurnWith, type Sliced } from '../../../base/time/slices.ts';
+import type { FinishedResults, UnfinishedEvaluation, WorkMeter } from '../../../expression/work-meter.ts';
+import { NodeTurn, turnSteps } from './node-turn.ts';
+import { packResult } from './pack-result.ts';
 
 /**
  * Steps that each event may use without drawing on the shared budget. A typical event therefore never waits, however

@@ -1,7 +1,7 @@
-import type { WorkMeter } from '../../../expression/work-meter.js';
-import type { RuleMessage, RuleNode } from '../api.js';
-import type { FlowPlan, StepPlan, StepWork } from '../flow/flow-plan.js';
-import type { RuleScheduler } from './rule-scheduler.js';
+import type { WorkMeter } from '../../../expression/work-meter.ts';
+import type { RuleMessage, RuleNode } from '../api.ts';
+import type { FlowPlan, StepPlan, StepWork } from '../flow/flow-plan.ts';
+import type { RuleScheduler } from './rule-scheduler.ts';
 
 type Output = Parameters<RuleNode['handle']>[1];
 

@@ -1,10 +1,10 @@
-import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { after, type Clock } from '../../../base/clock.js';
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import { WindowLimit } from '../../../base/time/rate-limit.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { TenantQuota } from '../quota/tenant-quota.js';
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
+import { after, type Clock } from '../../../base/clock.ts';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import { WindowLimit } from '../../../base/time/rate-limit.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { TenantQuota } from '../quota/tenant-quota.ts';
 
 export interface TenantQueueDeps<Item> {
   readonly clock: Clock;

@@ -1,4 +1,4 @@
-import type { Alarm } from '../api/rule-state.js';
+import type { Alarm } from '../api/rule-state.ts';
 
 /** Returns the sort key of an alarm in a list, which is also the paging cursor. */
 export function alarmToCursor({ rule, key, edge }: Alarm): string {

@@ -3,11 +3,11 @@
  * *key*, the value of the rule's `each`, such as a device name. A request may also have the `id` of the alarm, a
  * `note`, and `by`, the name of the person.
  */
-import { userHeader } from '../../../cluster/access/system-names.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import type { Alarm, AlarmRequest } from '../api/rule-state.js';
+import { userHeader } from '../../../cluster/access/system-names.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { Alarm, AlarmRequest } from '../api/rule-state.ts';
 
 const byLengthMax = 256;
 

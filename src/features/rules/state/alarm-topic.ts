@@ -1,6 +1,6 @@
-import { topicSegment } from '../../../base/topic.js';
-import type { RuleValue } from '../api.js';
-import { toOwnName } from '../../../base/tenant-names.js';
+import { topicSegment } from '../../../base/topic.ts';
+import type { RuleValue } from '../api.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
 
 /**
  * Returns the key under which a stateful rule keeps the state for a message, such as a device id. The rule's `each`

@@ -1,12 +1,12 @@
-import { must } from '../../../base/assert.js';
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import { findReceivedMs } from '../../../cluster/access/system-names.js';
-import type { RuleMessage } from '../api.js';
-import type { KeyOutput } from '../machine/rule-effects.js';
-import { isAnnouncedReport, isOutdated, withOutdated } from '../outdated-messages.js';
-import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import type { OwnedSlot } from './owned-slot.js';
+import { must } from '../../../base/assert.ts';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import { findReceivedMs } from '../../../cluster/access/system-names.ts';
+import type { RuleMessage } from '../api.ts';
+import type { KeyOutput } from '../machine/rule-effects.ts';
+import { isAnnouncedReport, isOutdated, withOutdated } from '../outdated-messages.ts';
+import { messageToHeapBytes } from '../quota/heap-bytes.ts';
+import type { OwnedSlot } from './owned-slot.ts';
 
 export interface BacklogOutputsDeps {
   readonly clock: Clock;

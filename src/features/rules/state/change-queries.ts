@@ -4,12 +4,12 @@
  * a normal temperature for an alarm that is not active. A *change query* is a read-only call that finds this out first.
  * `KeyedRule` sends events through this file on their way to the owner.
  */
-import { BytePool } from '../../../base/byte-pool.js';
-import { Pending } from '../../../base/pending.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { UnchangedOutcome } from './dry-run.js';
-import { decodeEvent, encodeEvent, type EventForwarder, type ForwardedEvent } from './event-forwarder.js';
+import { BytePool } from '../../../base/byte-pool.ts';
+import { Pending } from '../../../base/pending.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { UnchangedOutcome } from './dry-run.ts';
+import { decodeEvent, encodeEvent, type EventForwarder, type ForwardedEvent } from './event-forwarder.ts';
 
 /**
  * The result of a change query: for each event, its outcome if it changes nothing, and otherwise `null`. The owner may

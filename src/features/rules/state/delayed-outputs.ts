@@ -1,8 +1,8 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import type { KeyOutput } from '../machine/rule-effects.js';
-import type { OwnedSlot } from './owned-slot.js';
-import { outputMark } from './rule-role.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import type { KeyOutput } from '../machine/rule-effects.ts';
+import type { OwnedSlot } from './owned-slot.ts';
+import { outputMark } from './rule-role.ts';
 
 export interface DelayedOutputsDeps {
   readonly clock: Clock;

@@ -7,19 +7,19 @@
  * For the last purpose, `KeyState.reading` holds the *position* of the newest report that the alarm has evaluated: its
  * place in the order of its device's reports.
  */
-import { ByteWriter, sameBytes } from '../../../base/bytes.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { orderHeader } from '../../devices/api/machine/report-order.js';
-import { readField } from '../../../base/errors.js';
-import { findMissingField } from '../../../expression/missing-fields.js';
-import { findPosition } from '../machine/device-clock.js';
-import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';
-import type { RuleMessage } from '../api.js';
-import { KeyState, type MessagePosition } from '../machine/key-state.js';
-import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
-import { RuleMachine } from '../machine/rule-machine.js';
-import type { RulePlan } from '../machine/rule-plan.js';
-import { smallRecordBytes } from './state-capacity.js';
+import { ByteWriter, sameBytes } from '../../../base/bytes.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { orderHeader } from '../../devices/api/machine/report-order.ts';
+import { readField } from '../../../base/errors.ts';
+import { findMissingField } from '../../../expression/missing-fields.ts';
+import { findPosition } from '../machine/device-clock.ts';
+import { readKeyRecord, writeKeyRecord } from '../machine/key-record.ts';
+import type { RuleMessage } from '../api.ts';
+import { KeyState, type MessagePosition } from '../machine/key-state.ts';
+import type { RuleEffects, RuleEvent } from '../machine/rule-effects.ts';
+import { RuleMachine } from '../machine/rule-machine.ts';
+import type { RulePlan } from '../machine/rule-plan.ts';
+import { smallRecordBytes } from './state-capacity.ts';
 
 /**
  * The outcomes that an event can have without changing its key. With `held`, the event matched the rule, but caused no

@@ -3,15 +3,15 @@
  * per *key*, such as a device. Each key is stored as an encoded *record*, and a node owns keys in groups called
  * *slots*.
  */
-import { countSteps, finishWithPauses, type Sliced } from '../../../base/time/slices.js';
-import { nextTurn } from '../../../base/time/waiting.js';
-import type { Alarm } from '../api/rule-state.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { RuleRunnerDeps } from '../runner-options.js';
-import { alarmTopic } from './alarm-topic.js';
-import type { KeyedRule } from './keyed-rule.js';
-import { noteAlarm } from './note-alarm.js';
-import type { RemovedDevices } from './removed-devices.js';
+import { countSteps, finishWithPauses, type Sliced } from '../../../base/time/slices.ts';
+import { nextTurn } from '../../../base/time/waiting.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { RuleRunnerDeps } from '../runner-options.ts';
+import { alarmTopic } from './alarm-topic.ts';
+import type { KeyedRule } from './keyed-rule.ts';
+import { noteAlarm } from './note-alarm.ts';
+import type { RemovedDevices } from './removed-devices.ts';
 
 /**
  * The work is split into slices, one per turn of the event loop, and is measured in bytes of records. These are the

@@ -1,13 +1,13 @@
-import { hashBytes } from '../../../base/hash.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { liveLagMs } from '../../devices/api/machine/report-order.js';
-import type { RuleMessage } from '../api.js';
-import type { KeyState, MessagePosition } from '../machine/key-state.js';
-import type { CompiledRule } from '../rule-reader.js';
-import type { NewestReadings } from './newest-readings.js';
-import type { OwnedSlot } from './owned-slot.js';
-import { isPartialReport } from './partial-reports.js';
-import type { PresentTopic } from './rule-host.js';
+import { hashBytes } from '../../../base/hash.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { liveLagMs } from '../../devices/api/machine/report-order.ts';
+import type { RuleMessage } from '../api.ts';
+import type { KeyState, MessagePosition } from '../machine/key-state.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import type { NewestReadings } from './newest-readings.ts';
+import type { OwnedSlot } from './owned-slot.ts';
+import { isPartialReport } from './partial-reports.ts';
+import type { PresentTopic } from './rule-host.ts';
 
 /** A report can itself bring its device online, and its time then precedes that of the state by less than this. */
 const onlineLagMs = 1000;

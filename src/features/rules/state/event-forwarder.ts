@@ -1,12 +1,12 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { after, type Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { Pending } from '../../../base/pending.js';
-import type { RuleEvent } from '../machine/rule-effects.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { TenantQuota } from '../quota/tenant-quota.js';
-import { readList, type RuleRole, writeList } from './rule-role.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { after, type Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { Pending } from '../../../base/pending.ts';
+import type { RuleEvent } from '../machine/rule-effects.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { TenantQuota } from '../quota/tenant-quota.ts';
+import { readList, type RuleRole, writeList } from './rule-role.ts';
 
 export interface ForwarderDeps {
   readonly clock: Clock;

@@ -1,7 +1,7 @@
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { RuleRunnerDeps } from '../runner-options.js';
-import { MissedRemovals, type MissedRemovalsDeps } from './missed-removals.js';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { RuleRunnerDeps } from '../runner-options.ts';
+import { MissedRemovals, type MissedRemovalsDeps } from './missed-removals.ts';
 
 type Current = MissedRemovalsDeps['current'];
 

@@ -1,4 +1,4 @@
-import type { OwnedSlot } from './owned-slot.js';
+import type { OwnedSlot } from './owned-slot.ts';
 
 /** A key that had no timer and no active alarm at the time of a search. */
 export interface IdleKey {

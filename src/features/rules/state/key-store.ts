@@ -7,25 +7,25 @@
  * The *last use* of a key (`usedMs`) is the time of its last event. To save writes, an event that changes nothing else
  * may update that time only in memory.
  */
-import { ByteWriter, emptyBytes, sameBytes } from '../../../base/bytes.js';
-import { estimateMutableBytes } from '../../../base/heap-bytes.js';
-import { readKeyRecord, readRecordHead, readRecordTimes, writeKeyRecord } from '../machine/key-record.js';
-import { KeyState, valueBytesMax } from '../machine/key-state.js';
-import { mergeSides } from '../machine/merge-state.js';
-import { adaptState, shiftState } from '../machine/move-state.js';
-import type { RuleMachine } from '../machine/rule-machine.js';
-import { WakeList } from '../machine/wake-list.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { RecordSide } from '../../../state/placement/api.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import { KeyMemory } from '../quota/key-memory.js';
-import type { TenantQuota } from '../quota/tenant-quota.js';
-import { type IdleKey, IdleKeys } from './idle-keys.js';
-import type { OwnedSlot } from './owned-slot.js';
-import type { RuleCluster } from './rule-host.js';
-import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
-import { decodedFactor, remedies, smallRecordBytes, type StateCapacity } from './state-capacity.js';
-import { readField } from '../../../base/errors.js';
+import { ByteWriter, emptyBytes, sameBytes } from '../../../base/bytes.ts';
+import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
+import { readKeyRecord, readRecordHead, readRecordTimes, writeKeyRecord } from '../machine/key-record.ts';
+import { KeyState, valueBytesMax } from '../machine/key-state.ts';
+import { mergeSides } from '../machine/merge-state.ts';
+import { adaptState, shiftState } from '../machine/move-state.ts';
+import type { RuleMachine } from '../machine/rule-machine.ts';
+import { WakeList } from '../machine/wake-list.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { RecordSide } from '../../../state/placement/api.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import { KeyMemory } from '../quota/key-memory.ts';
+import type { TenantQuota } from '../quota/tenant-quota.ts';
+import { type IdleKey, IdleKeys } from './idle-keys.ts';
+import type { OwnedSlot } from './owned-slot.ts';
+import type { RuleCluster } from './rule-host.ts';
+import { isStateKey, type RuleRole, type SlotChange } from './rule-role.ts';
+import { decodedFactor, remedies, smallRecordBytes, type StateCapacity } from './state-capacity.ts';
+import { readField } from '../../../base/errors.ts';
 
 export interface KeyStoreDeps {
   /** Access to the records of the rule in placement. */

@@ -1,11 +1,11 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { quotaRetryMs } from '../../../expression/budget.js';
-import type { KeyQueue } from '../scheduling/key-queue.js';
-import { keyCostBytes } from '../scheduling/node-turn.js';
-import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
-import { delayedWaitMsMax } from './backlog-outputs.js';
-import type { KeyStore, KeyStoreDeps } from './key-store.js';
-import type { Outbox } from './outbox.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { quotaRetryMs } from '../../../expression/budget.ts';
+import type { KeyQueue } from '../scheduling/key-queue.ts';
+import { keyCostBytes } from '../scheduling/node-turn.ts';
+import type { RuleScheduler } from '../scheduling/rule-scheduler.ts';
+import { delayedWaitMsMax } from './backlog-outputs.ts';
+import type { KeyStore, KeyStoreDeps } from './key-store.ts';
+import type { Outbox } from './outbox.ts';
 
 export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | 'quota'> {
   readonly store: KeyStore;

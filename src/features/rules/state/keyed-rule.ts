@@ -7,29 +7,29 @@
  * An event has an id if its sender waits for an acknowledgement, and is otherwise called *plain*. A rule of the
  * *operator* is one that belongs to no tenant. *Steps* are the unit of the CPU budget for expressions.
  */
-import { must } from '../../../base/assert.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError, readField, withoutCode } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { withTrend } from '../machine/alarm-trend.js';
-import { KeyState } from '../machine/key-state.js';
-import type { RuleEvent } from '../machine/rule-effects.js';
-import { type RulePlan, singleKey } from '../machine/rule-plan.js';
-import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
-import type { SinkRole } from '../../../state/sinks/api.js';
-import type { ReportOrder } from '../../devices/api/machine/report-order.js';
-import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
-import { KeyQueue } from '../scheduling/key-queue.js';
-import { findFillMax } from '../rule-hops.js';
-import { TenantQueue } from '../scheduling/tenant-queue.js';
-import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { type ChangeQueryResult, ChangeQueries } from './change-queries.js';
-import type { KeySnapshot, KeyUse } from './key-store.js';
-import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
-import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';
-import { OwnedSlot } from './owned-slot.js';
-import { isOfOtherProduct } from './removed-devices.js';
+import { must } from '../../../base/assert.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, readField, withoutCode } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { withTrend } from '../machine/alarm-trend.ts';
+import { KeyState } from '../machine/key-state.ts';
+import type { RuleEvent } from '../machine/rule-effects.ts';
+import { type RulePlan, singleKey } from '../machine/rule-plan.ts';
+import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.ts';
+import type { SinkRole } from '../../../state/sinks/api.ts';
+import type { ReportOrder } from '../../devices/api/machine/report-order.ts';
+import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.ts';
+import { KeyQueue } from '../scheduling/key-queue.ts';
+import { findFillMax } from '../rule-hops.ts';
+import { TenantQueue } from '../scheduling/tenant-queue.ts';
+import { messageToHeapBytes } from '../quota/heap-bytes.ts';
+import { type ChangeQueryResult, ChangeQueries } from './change-queries.ts';
+import type { KeySnapshot, KeyUse } from './key-store.ts';
+import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.ts';
+import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.ts';
+import { OwnedSlot } from './owned-slot.ts';
+import { isOfOtherProduct } from './removed-devices.ts';
 import {
   checkKey,
   createLocalRole,
@@ -39,10 +39,10 @@ import {
   type RuleRole,
   seenMark,
   writeList,
-} from './rule-role.js';
-import type { RoleName } from './role-names.js';
-import { RuleState, type RuleStateDeps } from './rule-state.js';
-import { SeenIds } from './seen-ids.js';
+} from './rule-role.ts';
+import type { RoleName } from './role-names.ts';
+import { RuleState, type RuleStateDeps } from './rule-state.ts';
+import { SeenIds } from './seen-ids.ts';
 
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & {
   /**

@@ -1,14 +1,14 @@
-import { ClusterError } from '../../../base/errors.js';
-import { valueBytesMax, estimateStoredBytes } from '../machine/key-state.js';
-import type { Codec } from '../../../io/codec/api.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.js';
-import { keyCostBytes } from '../scheduling/node-turn.js';
-import type { MemoryAccount } from '../quota/tenant-quota.js';
-import type { OwnedSlot } from './owned-slot.js';
-import { isPartialReport, joinReports } from './partial-reports.js';
-import { latestMark, readList, type SlotChange, writeList } from './rule-role.js';
-import { heapToCapacity, smallRecordBytes, type StateCapacity } from './state-capacity.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { valueBytesMax, estimateStoredBytes } from '../machine/key-state.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.ts';
+import { keyCostBytes } from '../scheduling/node-turn.ts';
+import type { MemoryAccount } from '../quota/tenant-quota.ts';
+import type { OwnedSlot } from './owned-slot.ts';
+import { isPartialReport, joinReports } from './partial-reports.ts';
+import { latestMark, readList, type SlotChange, writeList } from './rule-role.ts';
+import { heapToCapacity, smallRecordBytes, type StateCapacity } from './state-capacity.ts';
 
 const topicsMax = 100_000;
 

@@ -1,9 +1,9 @@
-import type { CancelTimer, Clock } from '../../../base/clock.js';
-import { every } from '../../../base/time/every.js';
-import type { Logger } from '../../../base/logger.js';
-import type { KeyedRule } from './keyed-rule.js';
-import type { RemovedDevice, RemovedDevices } from './removed-devices.js';
-import type { FindRemovals } from './rule-host.js';
+import type { CancelTimer, Clock } from '../../../base/clock.ts';
+import { every } from '../../../base/time/every.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { KeyedRule } from './keyed-rule.ts';
+import type { RemovedDevice, RemovedDevices } from './removed-devices.ts';
+import type { FindRemovals } from './rule-host.ts';
 
 export interface MissedRemovalsDeps {
   readonly clock: Clock;

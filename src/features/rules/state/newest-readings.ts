@@ -1,10 +1,10 @@
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { copyText } from '../../../base/text.js';
-import { skewMsMax } from '../../devices/api/machine/report-order.js';
-import { isOlderPosition, limitArrival } from '../machine/device-clock.js';
-import type { KeyState, MessagePosition } from '../machine/key-state.js';
-import type { TenantQuota } from '../quota/tenant-quota.js';
-import type { OwnedSlot } from './owned-slot.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { copyText } from '../../../base/text.ts';
+import { skewMsMax } from '../../devices/api/machine/report-order.ts';
+import { isOlderPosition, limitArrival } from '../machine/device-clock.ts';
+import type { KeyState, MessagePosition } from '../machine/key-state.ts';
+import type { TenantQuota } from '../quota/tenant-quota.ts';
+import type { OwnedSlot } from './owned-slot.ts';
 
 export interface CachedPosition {
   /** Identifies the period in which this node owns the slot. An entry from an earlier period is ignored. */

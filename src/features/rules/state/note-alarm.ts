@@ -1,10 +1,10 @@
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
-import type { HistoryNotes } from '../../devices/api/history-notes.js';
-import type { Alarm } from '../api/rule-state.js';
-import type { RuleMessage } from '../api.js';
-import { OutputTracker } from '../output-tracker.js';
-import type { RemovedDevices } from './removed-devices.js';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
+import type { HistoryNotes } from '../../devices/api/history-notes.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import type { RuleMessage } from '../api.ts';
+import { OutputTracker } from '../output-tracker.ts';
+import type { RemovedDevices } from './removed-devices.ts';
 
 /**
  * Records an alarm change in the history, independently of the actions of its rule. `notes` writes the history,

@@ -1,6 +1,6 @@
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import type { Alarm } from '../api/rule-state.js';
-import type { OwnedSlot } from './owned-slot.js';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import type { OwnedSlot } from './owned-slot.ts';
 
 /**
  * One page of the active alarms of one rule on one node. The alarms of a rule are spread over the nodes in *slots*,

@@ -1,11 +1,11 @@
-import { type Live, LiveList } from '../../../base/collections/live-list.js';
-import { SmallMap } from '../../../base/collections/small-map.js';
-import type { AlarmTrend } from '../machine/alarm-trend.js';
-import type { KeyState } from '../machine/key-state.js';
-import type { KeyOutput } from '../machine/rule-effects.js';
-import type { SlotChange } from './rule-role.js';
-import type { SeenIds } from './seen-ids.js';
-import { UnconfirmedKeys } from './unconfirmed-keys.js';
+import { type Live, LiveList } from '../../../base/collections/live-list.ts';
+import { SmallMap } from '../../../base/collections/small-map.ts';
+import type { AlarmTrend } from '../machine/alarm-trend.ts';
+import type { KeyState } from '../machine/key-state.ts';
+import type { KeyOutput } from '../machine/rule-effects.ts';
+import type { SlotChange } from './rule-role.ts';
+import type { SeenIds } from './seen-ids.ts';
+import { UnconfirmedKeys } from './unconfirmed-keys.ts';
 
 /** An output, such as a raised alarm, that is in the rule's outbox because its actions have not finished. */
 export interface PendingOutput extends Live<PendingOutput> {

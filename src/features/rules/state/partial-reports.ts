@@ -3,7 +3,7 @@
  * rule that reads the last report must still see the others. A report has `properties`, and may have `quality`, a map
  * from the path of a property to its quality.
  */
-import { hasFields, mergeByPath } from '../../../base/value-paths.js';
+import { hasFields, mergeByPath } from '../../../base/value-paths.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

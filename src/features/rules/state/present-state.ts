@@ -3,32 +3,32 @@
  * started. A *key* is the unit for which the rule keeps state, such as a device, and a *slot* is a group of keys that
  * one node owns. A *join* is a value that the rule reads through `with`.
  */
-import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
-import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { matchesPattern, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import { createYield } from '../../../base/time/turns.js';
-import { endsInTime, sleep } from '../../../base/time/waiting.js';
-import { quotaRetryMs } from '../../../expression/budget.js';
-import { nameToRef } from '../../devices/api/device-names.js';
-import { reportTopic } from '../../devices/api/device-topic.js';
-import type { RuleMessage } from '../api.js';
-import type { RuleAttributes } from '../attributes/rule-attributes.js';
-import type { RuleEvent } from '../machine/rule-effects.js';
-import { singleKey } from '../machine/rule-plan.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { CompiledRule } from '../rule-reader.js';
-import type { KeyedRule } from './keyed-rule.js';
-import type { LatestValues } from './latest-values.js';
-import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.js';
-import { isStateKey } from './rule-role.js';
-import type { Uptime } from '../../devices/api/uptime.js';
+import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.ts';
+import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { matchesPattern, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import { createYield } from '../../../base/time/turns.ts';
+import { endsInTime, sleep } from '../../../base/time/waiting.ts';
+import { quotaRetryMs } from '../../../expression/budget.ts';
+import { nameToRef } from '../../devices/api/device-names.ts';
+import { reportTopic } from '../../devices/api/device-topic.ts';
+import type { RuleMessage } from '../api.ts';
+import type { RuleAttributes } from '../attributes/rule-attributes.ts';
+import type { RuleEvent } from '../machine/rule-effects.ts';
+import { singleKey } from '../machine/rule-plan.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import type { KeyedRule } from './keyed-rule.ts';
+import type { LatestValues } from './latest-values.ts';
+import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.ts';
+import { isStateKey } from './rule-role.ts';
+import type { Uptime } from '../../devices/api/uptime.ts';
 
 /** The parts of one version of a rule. */
 export interface PresentStateDeps {

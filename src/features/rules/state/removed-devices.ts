@@ -1,4 +1,4 @@
-import { findAlarmDevice, findValueDevice } from '../../../cluster/access/alarm-device.js';
+import { findAlarmDevice, findValueDevice } from '../../../cluster/access/alarm-device.ts';
 import {
   matchesPattern,
   parsePattern,
@@ -6,18 +6,18 @@ import {
   type TopicPattern,
   topicSegment,
   topicToSegments,
-} from '../../../base/topic.js';
-import { findTenant, toClusterName } from '../../../base/tenant-names.js';
-import { findName } from '../../devices/api/device-names.js';
-import { findTopicDevice } from '../attributes/attribute-names.js';
-import { findEventTenant } from '../machine/alarm-machine.js';
-import type { Alarm } from '../api/rule-state.js';
-import type { RuleMessage } from '../api.js';
-import type { KeyState } from '../machine/key-state.js';
-import type { RuleEffects } from '../machine/rule-effects.js';
-import { singleKey } from '../machine/rule-plan.js';
-import type { CompiledRule } from '../rule-reader.js';
-import type { RuleCluster } from './rule-host.js';
+} from '../../../base/topic.ts';
+import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
+import { findName } from '../../devices/api/device-names.ts';
+import { findTopicDevice } from '../attributes/attribute-names.ts';
+import { findEventTenant } from '../machine/alarm-machine.ts';
+import type { Alarm } from '../api/rule-state.ts';
+import type { RuleMessage } from '../api.ts';
+import type { KeyState } from '../machine/key-state.ts';
+import type { RuleEffects } from '../machine/rule-effects.ts';
+import { singleKey } from '../machine/rule-plan.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import type { RuleCluster } from './rule-host.ts';
 
 const removalSegment = 'unregistered';
 /** Topic roots after which the next two segments name a device. */

@@ -3,24 +3,24 @@
  * Most members are optional, so that a rule also runs without a node, as in a dry run. A *cluster-wide* name includes
  * the tenant, if there is one.
  */
-import type { DeviceInfo } from '../../devices/api.js';
-import type { OrderedValues } from '../../devices/api/machine/report-order.js';
-import type { RuleMessage } from '../api.js';
-import type { HistoryNotes } from '../../devices/api/history-notes.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { Placement } from '../../../state/placement/api.js';
-import type { LocalMap } from '../../shared/api.js';
-import type { FindModel } from '../check/model-check.js';
-import type { AttributesLease } from '../attributes/device-cache.js';
-import type { MuteTable } from '../mutes/mute-table.js';
-import type { QueueHost } from '../receivers/stored-queue.js';
-import type { TenantQuota } from '../quota/tenant-quota.js';
-import type { ChangeQueryResult } from './change-queries.js';
-import type { RunningRules } from '../../../host/running-rules.js';
-import type { Uptime } from '../../devices/api/uptime.js';
-import type { RetainedRecords } from '../../../state/placement/api/retained-records.js';
+import type { DeviceInfo } from '../../devices/api.ts';
+import type { OrderedValues } from '../../devices/api/machine/report-order.ts';
+import type { RuleMessage } from '../api.ts';
+import type { HistoryNotes } from '../../devices/api/history-notes.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { Placement } from '../../../state/placement/api.ts';
+import type { LocalMap } from '../../shared/api.ts';
+import type { FindModel } from '../check/model-check.ts';
+import type { AttributesLease } from '../attributes/device-cache.ts';
+import type { MuteTable } from '../mutes/mute-table.ts';
+import type { QueueHost } from '../receivers/stored-queue.ts';
+import type { TenantQuota } from '../quota/tenant-quota.ts';
+import type { ChangeQueryResult } from './change-queries.ts';
+import type { RunningRules } from '../../../host/running-rules.ts';
+import type { Uptime } from '../../devices/api/uptime.ts';
+import type { RetainedRecords } from '../../../state/placement/api/retained-records.ts';
 
 /** The services that a node provides to rules that have state, or that join other data through `with`. */
 export interface RuleHost {

@@ -1,7 +1,7 @@
-import type { RuleMessage } from '../api.js';
-import type { JoinPlan } from '../fields/read-joins.js';
-import type { LatestValues } from './latest-values.js';
-import type { RuleHost, RuleTable } from './rule-host.js';
+import type { RuleMessage } from '../api.ts';
+import type { JoinPlan } from '../fields/read-joins.ts';
+import type { LatestValues } from './latest-values.ts';
+import type { RuleHost, RuleTable } from './rule-host.ts';
 
 /**
  * The data that a rule looks up for each event, as listed in its `with` field: rows of CSV tables, entries of shared

@@ -4,11 +4,11 @@
  * a device, is a record under that key. The rule's other records are distinguished by a control character at the start
  * of their key.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { isWellFormed } from '../../../base/text.js';
-import { recordVersion } from '../machine/key-record.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placement/api.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { isWellFormed } from '../../../base/text.ts';
+import { recordVersion } from '../machine/key-record.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placement/api.ts';
 
 /**
  * The subset of placement that a rule uses: `placed` for the slots on this node, and `call` to reach the owner of a

@@ -12,41 +12,41 @@
  *   wait until it has caught up (`BacklogOutputs`).
  * - A rule that has just started gets a *backfill* (`PresentState`) with the conditions that already hold.
  */
-import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { findReceivedMs } from '../../../cluster/access/system-names.js';
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { endsInTime } from '../../../base/time/waiting.js';
-import { findOrder, type ReportOrder } from '../../devices/api/machine/report-order.js';
-import type { RuleOutcome } from '../api/rule-state.js';
-import { reportEnd } from '../attributes/attribute-names.js';
-import { KeyState, type MessagePosition } from '../machine/key-state.js';
-import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
-import { RuleMachine } from '../machine/rule-machine.js';
-import { type RulePlan, singleKey } from '../machine/rule-plan.js';
-import { isAnnouncedReport, isOutdated, resolveOutdated, resolveUnheld } from '../outdated-messages.js';
-import type { KeyQueue } from '../scheduling/key-queue.js';
-import { keyCostBytes, NodeTurn } from '../scheduling/node-turn.js';
-import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
-import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { stateKeyOf } from './alarm-topic.js';
-import { DryRun, isSameState, mayStayUnchanged, type UnchangedOutcome } from './dry-run.js';
-import type { ForwardedEvent } from './event-forwarder.js';
-import { EvaluatedReports } from './evaluated-reports.js';
-import { KeyStore, type KeyStoreDeps } from './key-store.js';
-import { KeyTimers, timerGraceMs } from './key-timers.js';
-import type { UnreadLatest } from './latest-values.js';
-import { isDisconnected, mayBeWill } from '../api/alarm-value.js';
-import { NewestReadings } from './newest-readings.js';
-import { Outbox, type OutboxDeps } from './outbox.js';
-import type { OwnedSlot } from './owned-slot.js';
-import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.js';
-import type { RuleJoins } from './rule-joins.js';
-import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.js';
-import { RuleTime } from './rule-time.js';
-import { SeenIds } from './seen-ids.js';
-import { remedies } from './state-capacity.js';
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
+import { findReceivedMs } from '../../../cluster/access/system-names.ts';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { endsInTime } from '../../../base/time/waiting.ts';
+import { findOrder, type ReportOrder } from '../../devices/api/machine/report-order.ts';
+import type { RuleOutcome } from '../api/rule-state.ts';
+import { reportEnd } from '../attributes/attribute-names.ts';
+import { KeyState, type MessagePosition } from '../machine/key-state.ts';
+import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.ts';
+import { RuleMachine } from '../machine/rule-machine.ts';
+import { type RulePlan, singleKey } from '../machine/rule-plan.ts';
+import { isAnnouncedReport, isOutdated, resolveOutdated, resolveUnheld } from '../outdated-messages.ts';
+import type { KeyQueue } from '../scheduling/key-queue.ts';
+import { keyCostBytes, NodeTurn } from '../scheduling/node-turn.ts';
+import type { RuleScheduler } from '../scheduling/rule-scheduler.ts';
+import { messageToHeapBytes } from '../quota/heap-bytes.ts';
+import { stateKeyOf } from './alarm-topic.ts';
+import { DryRun, isSameState, mayStayUnchanged, type UnchangedOutcome } from './dry-run.ts';
+import type { ForwardedEvent } from './event-forwarder.ts';
+import { EvaluatedReports } from './evaluated-reports.ts';
+import { KeyStore, type KeyStoreDeps } from './key-store.ts';
+import { KeyTimers, timerGraceMs } from './key-timers.ts';
+import type { UnreadLatest } from './latest-values.ts';
+import { isDisconnected, mayBeWill } from '../api/alarm-value.ts';
+import { NewestReadings } from './newest-readings.ts';
+import { Outbox, type OutboxDeps } from './outbox.ts';
+import type { OwnedSlot } from './owned-slot.ts';
+import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.ts';
+import type { RuleJoins } from './rule-joins.ts';
+import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.ts';
+import { RuleTime } from './rule-time.ts';
+import { SeenIds } from './seen-ids.ts';
+import { remedies } from './state-capacity.ts';
 
 export interface RuleStateDeps
   extends

@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, toMonotonicMs } from '../../../base/clock.js';
+import { type CancelTimer, type Clock, toMonotonicMs } from '../../../base/clock.ts';
 
 /** Steps of the wall clock that are smaller than this are ignored. */
 const stepMsMin = 100;

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../base/clock.js';
-import { uncertaintyMs } from '../../../base/time/cautious-time.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { MemoryAccount } from '../quota/tenant-quota.js';
-import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
+import type { Clock } from '../../../base/clock.ts';
+import { uncertaintyMs } from '../../../base/time/cautious-time.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { MemoryAccount } from '../quota/tenant-quota.ts';
+import { readList, seenMark, type SlotChange, writeList } from './rule-role.ts';
 
 /** How long ids are retained. A device retransmits a report within this time. */
 const retentionMs = 600_000;

@@ -1,10 +1,10 @@
-import { scopedHeader } from '../../../cluster/access/system-names.js';
-import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
-import { toOwnName } from '../../../base/tenant-names.js';
-import { segmentToText } from '../../../base/topic.js';
-import type { RuleRunnerDeps } from '../runner-options.js';
-import { attributeToAccount, readAlarmRequest, toCheckedRequest } from './alarm-requests.js';
-import type { KeyedRule } from './keyed-rule.js';
+import { scopedHeader } from '../../../cluster/access/system-names.ts';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.ts';
+import { toOwnName } from '../../../base/tenant-names.ts';
+import { segmentToText } from '../../../base/topic.ts';
+import type { RuleRunnerDeps } from '../runner-options.ts';
+import { attributeToAccount, readAlarmRequest, toCheckedRequest } from './alarm-requests.ts';
+import type { KeyedRule } from './keyed-rule.ts';
 
 /**
  * Serves bus requests to acknowledge or clear an alarm of the rule `name`, and routes each to the node that owns the

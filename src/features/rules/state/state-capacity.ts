@@ -1,4 +1,4 @@
-import { shareOfHeap } from '../../../base/heap-table.js';
+import { shareOfHeap } from '../../../base/heap-table.ts';
 
 /**
  * Memory limits for the state of one rule on a node. The rule stores an encoded *record* for each key, such as a

@@ -1,7 +1,7 @@
-import type { RuleEvent } from '../machine/rule-effects.js';
-import { type RulePlan, singleKey } from '../machine/rule-plan.js';
-import { KeyedRule, type KeyedRuleDeps } from './keyed-rule.js';
-import { RuleJoins } from './rule-joins.js';
+import type { RuleEvent } from '../machine/rule-effects.ts';
+import { type RulePlan, singleKey } from '../machine/rule-plan.ts';
+import { KeyedRule, type KeyedRuleDeps } from './keyed-rule.ts';
+import { RuleJoins } from './rule-joins.ts';
 
 /**
  * Lets a stateless rule acknowledge an event before its actions have run, without losing it in a crash. If replication

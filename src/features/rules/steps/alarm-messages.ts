@@ -4,15 +4,15 @@
  * *repeat limit* of a step (`every`) allows one message per period.
  */
 
-import { readField } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import { toJson } from '../../../base/plain-json.js';
-import type { RuleContext, RuleMessage } from '../api.js';
-import type { KeyOutput } from '../machine/rule-effects.js';
-import { singleKey } from '../machine/rule-plan.js';
-import { stateKeyOf } from '../state/alarm-topic.js';
-import type { DelayedOutputs } from '../state/delayed-outputs.js';
-import { NotifySteps } from './notify-steps.js';
+import { readField } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import type { RuleContext, RuleMessage } from '../api.ts';
+import type { KeyOutput } from '../machine/rule-effects.ts';
+import { singleKey } from '../machine/rule-plan.ts';
+import { stateKeyOf } from '../state/alarm-topic.ts';
+import type { DelayedOutputs } from '../state/delayed-outputs.ts';
+import { NotifySteps } from './notify-steps.ts';
 
 /**
  * The part of a stateful rule that stores delayed messages. `stepItemId` is the result of `toStepItemId`, and

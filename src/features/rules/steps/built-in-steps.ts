@@ -2,17 +2,17 @@
  * The tables of the built-in steps. A *step* is a field of a rule that filters a message or acts on it, such as `where`
  * or `http`.
  */
-import type { RuleSteps } from '../api.js';
-import { call } from './call.js';
-import { command } from './command.js';
-import { delay } from './delay.js';
-import { everyMs } from './every-ms.js';
-import { http } from './http.js';
-import { notify } from './notify.js';
-import { bridge, stream } from './queues.js';
-import { set } from './set.js';
-import { to } from './to.js';
-import { where } from './where.js';
+import type { RuleSteps } from '../api.ts';
+import { call } from './call.ts';
+import { command } from './command.ts';
+import { delay } from './delay.ts';
+import { everyMs } from './every-ms.ts';
+import { http } from './http.ts';
+import { notify } from './notify.ts';
+import { bridge, stream } from './queues.ts';
+import { set } from './set.ts';
+import { to } from './to.ts';
+import { where } from './where.ts';
 
 /** Steps that an application cannot replace. Filters run in this order. */
 export const fixedSteps: RuleSteps = { where, everyMs, to, command };

@@ -1,9 +1,9 @@
-import type { Resolved } from '../../../config/field.js';
-import type { RuleStep } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { callFields } from '../options.js';
-import { countHop } from '../rule-hops.js';
-import { createAction, selectedValue, servicesOf, withStepId } from './step-parts.js';
+import type { Resolved } from '../../../config/field.ts';
+import type { RuleStep } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { callFields } from '../options.ts';
+import { countHop } from '../rule-hops.ts';
+import { createAction, selectedValue, servicesOf, withStepId } from './step-parts.ts';
 
 /**
  * The `call` step of a rule: calls a method of a service, and passes the result to the next step. Without `input`, it

@@ -1,17 +1,17 @@
-import type { Resolved } from '../../../config/field.js';
-import { commandTopic } from '../../devices/api/device-topic.js';
-import { findReplyMsMin, movingMessage, subscribeGraceMs } from '../../devices/api/machine/reconnect-grace.js';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { isRunOnBothSides, markAsDerived, viaHeader } from '../../../cluster/access/system-names.js';
-import type { CommandDelivery, CommandOutcome } from '../api/rule-services.js';
-import type { RuleContext, RuleMessage, RuleNode, RuleStep } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { commandFields } from '../options.js';
-import { isOutdated } from '../outdated-messages.js';
-import { countHop, idHeader } from '../rule-hops.js';
-import { RuleMonitor } from '../rule-monitor.js';
-import { servicesOf, publishOutput, withStepId } from './step-parts.js';
+import type { Resolved } from '../../../config/field.ts';
+import { commandTopic } from '../../devices/api/device-topic.ts';
+import { findReplyMsMin, movingMessage, subscribeGraceMs } from '../../devices/api/machine/reconnect-grace.ts';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { isRunOnBothSides, markAsDerived, viaHeader } from '../../../cluster/access/system-names.ts';
+import type { CommandDelivery, CommandOutcome } from '../api/rule-services.ts';
+import type { RuleContext, RuleMessage, RuleNode, RuleStep } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { commandFields } from '../options.ts';
+import { isOutdated } from '../outdated-messages.ts';
+import { countHop, idHeader } from '../rule-hops.ts';
+import { RuleMonitor } from '../rule-monitor.ts';
+import { servicesOf, publishOutput, withStepId } from './step-parts.ts';
 
 /**
  * The `command` step of a rule: sends a command to a device, and passes the reply to the next step. With `answerTo`, it

@@ -1,7 +1,7 @@
-import type { RuleStep } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { stepFields } from '../options.js';
-import { createAction, wait } from './step-parts.js';
+import type { RuleStep } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { stepFields } from '../options.ts';
+import { createAction, wait } from './step-parts.ts';
 
 /**
  * `delay`: waits before the next step. Meanwhile the message still counts against the concurrency limit of the rule.

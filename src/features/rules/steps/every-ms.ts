@@ -1,10 +1,10 @@
-import type { Clock } from '../../../base/clock.js';
-import { KeyLimit, type KeyTimes } from '../../../base/time/rate-limit.js';
-import type { RuleCounters, RuleMessage, RuleNode, RuleStep } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { actionFields } from '../options.js';
-import { isOutdated } from '../outdated-messages.js';
-import { createTimes } from '../quota/shared-times.js';
+import type { Clock } from '../../../base/clock.ts';
+import { KeyLimit, type KeyTimes } from '../../../base/time/rate-limit.ts';
+import type { RuleCounters, RuleMessage, RuleNode, RuleStep } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { actionFields } from '../options.ts';
+import { isOutdated } from '../outdated-messages.ts';
+import { createTimes } from '../quota/shared-times.ts';
 
 /** `every`: passes at most one message per key in each period. The key is the rule's `key`, or else the topic. */
 export const everyMs: RuleStep<number> = {

@@ -1,18 +1,18 @@
-import { expectedOf } from '../../../config/field-errors.js';
-import type { Shape } from '../../../config/field.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { toJson } from '../../../base/plain-json.js';
-import { writeResponseJson } from '../../../io/codec/json-writer.js';
-import type { HttpResponse } from '../api/rule-services.js';
-import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
-import type { FileField, FileMap } from '../fields/file-field.js';
-import { checkServer, secretMark, type SecretText, toOutline } from '../fields/read-secret.js';
-import { headerField, httpFields } from '../options.js';
-import { toRetryAfter } from './retry-after.js';
-import { createAction, findActionId, selectedValue, servicesOf } from './step-parts.js';
-import { UsedSecrets } from './used-secrets.js';
-import { readStepTls, type StepTls } from './step-tls.js';
+import { expectedOf } from '../../../config/field-errors.ts';
+import type { Shape } from '../../../config/field.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { writeResponseJson } from '../../../io/codec/json-writer.ts';
+import type { HttpResponse } from '../api/rule-services.ts';
+import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.ts';
+import type { FileField, FileMap } from '../fields/file-field.ts';
+import { checkServer, secretMark, type SecretText, toOutline } from '../fields/read-secret.ts';
+import { headerField, httpFields } from '../options.ts';
+import { toRetryAfter } from './retry-after.ts';
+import { createAction, findActionId, selectedValue, servicesOf } from './step-parts.ts';
+import { UsedSecrets } from './used-secrets.ts';
+import { readStepTls, type StepTls } from './step-tls.ts';
 
 /**
  * The `http` step of a rule: sends a request, and passes `{ status, body }` to the next step. A status outside 200 to

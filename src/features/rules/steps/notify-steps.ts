@@ -9,9 +9,9 @@
  * A *receiver* is a separately configured destination, such as a mailbox, a webhook or a chat. *Joining* combines
  * several queued messages into one.
  */
-import { type ClusterError, readField } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import type { RuleContext, RuleMessage } from '../api.js';
+import { type ClusterError, readField } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { RuleContext, RuleMessage } from '../api.ts';
 
 /**
  * Resends a stored message. `limitKey` is the key by which the repeat limit counts it. With `to`, a mail goes only to

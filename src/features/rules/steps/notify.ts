@@ -1,19 +1,19 @@
-import { expectedOf } from '../../../config/field-errors.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { toJson } from '../../../base/plain-json.js';
-import type { RuleContext, RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
-import type { FileField, FileMap } from '../fields/file-field.js';
-import { checkServer, secretMark, toOutline } from '../fields/read-secret.js';
-import { describe } from '../fields/yaml-nodes.js';
-import { addressField, mailFields, notifyFields, oneAddress } from '../options.js';
-import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from './notify-steps.js';
-import { AlarmMessages, findDelay, isLimitOfAlarm } from './alarm-messages.js';
-import { readHttpTarget, sendRequest } from './http.js';
-import { RepeatLimit } from './repeat-limit.js';
-import { readDeferred } from './retry-after.js';
-import { findActionId, hasRetry, isFinal, servicesOf } from './step-parts.js';
-import { readStepTls } from './step-tls.js';
-import { UsedSecrets } from './used-secrets.js';
+import { expectedOf } from '../../../config/field-errors.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import type { RuleContext, RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.ts';
+import type { FileField, FileMap } from '../fields/file-field.ts';
+import { checkServer, secretMark, toOutline } from '../fields/read-secret.ts';
+import { describe } from '../fields/yaml-nodes.ts';
+import { addressField, mailFields, notifyFields, oneAddress } from '../options.ts';
+import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from './notify-steps.ts';
+import { AlarmMessages, findDelay, isLimitOfAlarm } from './alarm-messages.ts';
+import { readHttpTarget, sendRequest } from './http.ts';
+import { RepeatLimit } from './repeat-limit.ts';
+import { readDeferred } from './retry-after.ts';
+import { findActionId, hasRetry, isFinal, servicesOf } from './step-parts.ts';
+import { readStepTls } from './step-tls.ts';
+import { UsedSecrets } from './used-secrets.ts';
 
 /**
  * The `notify` step of a rule: sends a notification to people, by mail, by webhook or through a *receiver*, a

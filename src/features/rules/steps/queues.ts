@@ -2,13 +2,13 @@
  * The two steps of a rule that hand a message to a durable queue: `stream` and `bridge`. The *selected value* is the
  * result of the rule's `select`, or else the value of the event.
  */
-import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
-import type { RuleOutput } from '../api/rule-services.js';
-import type { FileField } from '../fields/file-field.js';
-import { OutputTracker } from '../output-tracker.js';
-import type { StepTarget } from '../step-retries.js';
-import { actionFields } from '../options.js';
-import { createAction, servicesOf, toOutput } from './step-parts.js';
+import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.ts';
+import type { RuleOutput } from '../api/rule-services.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { OutputTracker } from '../output-tracker.ts';
+import type { StepTarget } from '../step-retries.ts';
+import { actionFields } from '../options.ts';
+import { createAction, servicesOf, toOutput } from './step-parts.ts';
 
 /** `stream`: appends the selected value to a stream and passes on its sequence number. */
 export const stream: RuleStep<Target> = {

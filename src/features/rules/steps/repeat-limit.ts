@@ -1,9 +1,9 @@
-import { hashText } from '../../../base/hash.js';
-import type { KeyTimes } from '../../../base/time/rate-limit.js';
-import type { RuleServices } from '../api/rule-services.js';
-import type { RuleContext } from '../api.js';
-import { createTimes } from '../quota/shared-times.js';
-import { servicesOf } from './step-parts.js';
+import { hashText } from '../../../base/hash.ts';
+import type { KeyTimes } from '../../../base/time/rate-limit.ts';
+import type { RuleServices } from '../api/rule-services.ts';
+import type { RuleContext } from '../api.ts';
+import { createTimes } from '../quota/shared-times.ts';
+import { servicesOf } from './step-parts.ts';
 
 /** Name of the shared map that stores the time of the last message for each rule, step and key. */
 export const repeatLimitMap = 'scalebus.rule-notices.1';

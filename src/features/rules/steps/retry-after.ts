@@ -1,6 +1,6 @@
-import { textToTime } from '../../../base/date-text.js';
-import { readField } from '../../../base/errors.js';
-import type { HttpResponse } from '../api/rule-services.js';
+import { textToTime } from '../../../base/date-text.ts';
+import { readField } from '../../../base/errors.ts';
+import type { HttpResponse } from '../api/rule-services.ts';
 
 /** Cap on `Retry-After`, so that a wrong header cannot block an address for days. */
 const retryAfterMaxMs = 3_600_000;

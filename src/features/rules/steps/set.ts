@@ -1,9 +1,9 @@
-import type { Resolved } from '../../../config/field.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { RuleStep } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { setFields } from '../options.js';
-import { createAction, selectedValue, servicesOf } from './step-parts.js';
+import type { Resolved } from '../../../config/field.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RuleStep } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { setFields } from '../options.ts';
+import { createAction, selectedValue, servicesOf } from './step-parts.ts';
 
 /** `set`: writes an entry of a shared map. `null` deletes the entry. */
 export const set: RuleStep<Resolved<typeof setFields>> = {

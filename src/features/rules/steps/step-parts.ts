@@ -2,14 +2,14 @@
  * Helpers that the built-in steps of rules share. A *step* is a filter or an action, such as `http`. It handles a
  * message, and passes its result to the next step through the callback `output`.
  */
-import type { Draft } from '../../../cluster/bus/hooks.js';
-import { ClusterError, type ErrorCode, readField } from '../../../base/errors.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import type { RuleOutput, RuleServices } from '../api/rule-services.js';
-import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
-import { OutputTracker } from '../output-tracker.js';
-import { countHop } from '../rule-hops.js';
-import { awaitTurnToAbort } from '../quota/stuck-work.js';
+import type { Draft } from '../../../cluster/bus/hooks.ts';
+import { ClusterError, type ErrorCode, readField } from '../../../base/errors.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import type { RuleOutput, RuleServices } from '../api/rule-services.ts';
+import type { RuleContext, RuleMessage, RuleNode } from '../api.ts';
+import { OutputTracker } from '../output-tracker.ts';
+import { countHop } from '../rule-hops.ts';
+import { awaitTurnToAbort } from '../quota/stuck-work.ts';
 
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'handler-failed',

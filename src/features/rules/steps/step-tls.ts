@@ -1,10 +1,10 @@
-import { expectedOf } from '../../../config/field-errors.js';
-import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.js';
-import type { RuleMessage } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { secretMark } from '../fields/read-secret.js';
-import { tlsFields } from '../options.js';
-import type { UsedSecrets } from './used-secrets.js';
+import { expectedOf } from '../../../config/field-errors.ts';
+import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.ts';
+import type { RuleMessage } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { secretMark } from '../fields/read-secret.ts';
+import { tlsFields } from '../options.ts';
+import type { UsedSecrets } from './used-secrets.ts';
 
 /** Resolves the TLS options of a step with the current secrets. Returns `{}` if the step has no `tls` field. */
 export type StepTls = (message: RuleMessage, secrets: UsedSecrets) => Promise<{ readonly tls?: ConnectTls }>;

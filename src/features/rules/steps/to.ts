@@ -1,10 +1,10 @@
-import { isNodeStatusTopic } from '../../../cluster/access/system-names.js';
-import type { RuleStep, RuleValue } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { textOf } from '../fields/yaml-nodes.js';
-import { actionFields } from '../options.js';
-import { countHop } from '../rule-hops.js';
-import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
+import { isNodeStatusTopic } from '../../../cluster/access/system-names.ts';
+import type { RuleStep, RuleValue } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { textOf } from '../fields/yaml-nodes.ts';
+import { actionFields } from '../options.ts';
+import { countHop } from '../rule-hops.ts';
+import { ignoreOutput, publishOutput, withStepId } from './step-parts.ts';
 
 /**
  * The `to` step of a rule: publishes the result of the rule's `select`, or else the event's value, on a topic. It

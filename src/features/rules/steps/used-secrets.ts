@@ -1,5 +1,5 @@
-import type { RuleServices } from '../api/rule-services.js';
-import type { NamedSecret } from '../fields/read-secret.js';
+import type { RuleServices } from '../api/rule-services.ts';
+import type { NamedSecret } from '../fields/read-secret.ts';
 
 /**
  * Records the secrets that one request uses, in order to redact them. Servers often echo a wrong path or token in their

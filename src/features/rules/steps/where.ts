@@ -1,6 +1,6 @@
-import type { RuleStep, RuleValue } from '../api.js';
-import type { FileField } from '../fields/file-field.js';
-import { actionFields } from '../options.js';
+import type { RuleStep, RuleValue } from '../api.ts';
+import type { FileField } from '../fields/file-field.ts';
+import { actionFields } from '../options.ts';
 
 /** The `where` step: passes on only the messages for which the condition is true. */
 export const where: RuleStep<RuleValue<boolean>> = {

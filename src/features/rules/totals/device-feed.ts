@@ -1,14 +1,14 @@
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import { readField } from '../../../base/errors.js';
-import { toClusterName } from '../../../base/tenant-names.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { DeviceInfo } from '../../devices/api.js';
-import { eachPageOfDevices, findStateName, readLatest } from '../../devices/api/device-attributes.js';
-import { refToName } from '../../devices/api/device-names.js';
-import { findProducts, findVisibleDevice } from '../attributes/device-topics.js';
-import { reportEnd } from '../attributes/attribute-names.js';
-import type { DeviceFeed } from '../state/rule-host.js';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.ts';
+import { readField } from '../../../base/errors.ts';
+import { toClusterName } from '../../../base/tenant-names.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { DeviceInfo } from '../../devices/api.ts';
+import { eachPageOfDevices, findStateName, readLatest } from '../../devices/api/device-attributes.ts';
+import { refToName } from '../../devices/api/device-names.ts';
+import { findProducts, findVisibleDevice } from '../attributes/device-topics.ts';
+import { reportEnd } from '../attributes/attribute-names.ts';
+import type { DeviceFeed } from '../state/rule-host.ts';
 
 /** Devices per page of the directory. A total fetches the values of all devices of a page concurrently. */
 const pageLength = 100;

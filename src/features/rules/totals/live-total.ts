@@ -4,30 +4,30 @@
  * periodic computation, whose totals the rest of the rule receives as events. The *directory* is the cluster's list of
  * devices, with their labels and latest values.
  */
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { copyText } from '../../../base/text.js';
-import { finishWithPauses } from '../../../base/time/slices.js';
-import { createYield } from '../../../base/time/turns.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { quotaRetryMs } from '../../../expression/budget.js';
-import { findOrder } from '../../devices/api/machine/report-order.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import type { RuleMessage } from '../api.js';
-import { findTopicDevice, reportEnd } from '../attributes/attribute-names.js';
-import { findReportMs } from '../attributes/known-device.js';
-import type { TotalPlan } from '../machine/rule-plan.js';
-import { toForgottenMs, TotalTable, totalToEvent } from './total-table.js';
-import { idHeader } from '../rule-hops.js';
-import type { RuleMonitor } from '../rule-monitor.js';
-import type { CompiledRule } from '../rule-reader.js';
-import type { RuleRunnerDeps } from '../runner-options.js';
-import type { MemoryAccount } from '../quota/tenant-quota.js';
-import type { KeyedRule } from '../state/keyed-rule.js';
-import type { DeviceFeed, ListedDevice } from '../state/rule-host.js';
-import { remedies } from '../state/state-capacity.js';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { copyText } from '../../../base/text.ts';
+import { finishWithPauses } from '../../../base/time/slices.ts';
+import { createYield } from '../../../base/time/turns.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { quotaRetryMs } from '../../../expression/budget.ts';
+import { findOrder } from '../../devices/api/machine/report-order.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import type { RuleMessage } from '../api.ts';
+import { findTopicDevice, reportEnd } from '../attributes/attribute-names.ts';
+import { findReportMs } from '../attributes/known-device.ts';
+import type { TotalPlan } from '../machine/rule-plan.ts';
+import { toForgottenMs, TotalTable, totalToEvent } from './total-table.ts';
+import { idHeader } from '../rule-hops.ts';
+import type { RuleMonitor } from '../rule-monitor.ts';
+import type { CompiledRule } from '../rule-reader.ts';
+import type { RuleRunnerDeps } from '../runner-options.ts';
+import type { MemoryAccount } from '../quota/tenant-quota.ts';
+import type { KeyedRule } from '../state/keyed-rule.ts';
+import type { DeviceFeed, ListedDevice } from '../state/rule-host.ts';
+import { remedies } from '../state/state-capacity.ts';
 
 export interface LiveTotalDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;

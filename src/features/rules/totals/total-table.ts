@@ -1,13 +1,13 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { isLongInteger } from '../../../base/parse-json.js';
-import { findBusTenant, findTenant, tenantName, toClusterName } from '../../../base/tenant-names.js';
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import { valueAt } from '../../../expression/value-at.js';
-import { findGoodValues } from '../../devices/api/device-attributes.js';
-import { findLabel } from '../../devices/api/device-names.js';
-import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.js';
-import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
-import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { isLongInteger } from '../../../base/parse-json.ts';
+import { findBusTenant, findTenant, tenantName, toClusterName } from '../../../base/tenant-names.ts';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import { valueAt } from '../../../expression/value-at.ts';
+import { findGoodValues } from '../../devices/api/device-attributes.ts';
+import { findLabel } from '../../devices/api/device-names.ts';
+import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.ts';
+import { keyToMessage, type RuleEvent } from '../machine/rule-effects.ts';
+import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.ts';
 
 /**
  * The fields of a rule's compiled `total` that determine which values a table holds: the topic patterns of the reports

@@ -1,4 +1,4 @@
-import type { TotalPlan } from '../machine/rule-plan.js';
+import type { TotalPlan } from '../machine/rule-plan.ts';
 
 /**
  * Matches property names that suggest a cumulative counter, such as `energy`, `importKwh` or `ENERGY.Total`. A rule is

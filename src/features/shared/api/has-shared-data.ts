@@ -1,7 +1,7 @@
-import type { FeatureHost } from '../../../host/feature.js';
-import { hasStoredRole } from '../../../state/placement/api/stored-roles.js';
-import { shared } from '../feature.js';
-import { roleName } from '../shared-wire.js';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { hasStoredRole } from '../../../state/placement/api/stored-roles.ts';
+import { shared } from '../feature.ts';
+import { roleName } from '../shared-wire.ts';
 
 /** True if this node uses shared data, or has some in its data directory. It does not start the feature. */
 export function hasSharedData(host: FeatureHost): boolean {

@@ -1,4 +1,4 @@
-import { SmallMap } from '../../../base/collections/small-map.js';
+import { SmallMap } from '../../../base/collections/small-map.ts';
 
 type Value = object | string | number;
 

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { MessageProperties, Qos } from './packets.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { MessageProperties, Qos } from './packets.ts';
 
 export interface MessageFields {
   readonly topic: string;

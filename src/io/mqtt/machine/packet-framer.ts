@@ -1,5 +1,5 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import { LargePacket } from './large-packet.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { LargePacket } from './large-packet.ts';
 
 /** Returned by the packet callback: deliver `more` packets, `wait` until `resume` is called, or `stop` permanently. */
 export type FrameAction = 'more' | 'wait' | 'stop';

@@ -1,8 +1,8 @@
-import type { ByteReader } from '../../../base/bytes.js';
-import { type ConnectPacket, type MqttLevel, noProperties, type WillFields } from './packets.js';
-import { isComplete, isIntact, openBody, readBinary, readString } from './read-fields.js';
-import type { PacketError } from './read-packet.js';
-import { readProperties } from './read-properties.js';
+import type { ByteReader } from '../../../base/bytes.ts';
+import { type ConnectPacket, type MqttLevel, noProperties, type WillFields } from './packets.ts';
+import { isComplete, isIntact, openBody, readBinary, readString } from './read-fields.ts';
+import type { PacketError } from './read-packet.ts';
+import { readProperties } from './read-properties.ts';
 
 /**
  * Result of parsing the first packet: a CONNECT, or a refusal. A refusal has the protocol level in which to respond.

@@ -2,9 +2,9 @@
  * Reads the primitive fields of MQTT packets: strings, binary data and variable-length integers. A malformed field does
  * not throw, but sets `reader.ok` to false. Numbers in parentheses are sections of the MQTT 5 standard.
  */
-import { ByteReader, emptyBytes } from '../../../base/bytes.js';
-import { hashBytes } from '../../../base/hash.js';
-import { bytesToText, createTextDecoder } from '../../../base/text.js';
+import { ByteReader, emptyBytes } from '../../../base/bytes.ts';
+import { hashBytes } from '../../../base/hash.ts';
+import { bytesToText, createTextDecoder } from '../../../base/text.ts';
 
 const decoder = createTextDecoder('utf-8');
 

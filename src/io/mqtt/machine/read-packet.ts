@@ -1,4 +1,4 @@
-import { type ByteReader, emptyBytes } from '../../../base/bytes.js';
+import { type ByteReader, emptyBytes } from '../../../base/bytes.ts';
 import {
   type AcknowledgePacket,
   type ClientPacket,
@@ -9,9 +9,9 @@ import {
   type Qos,
   type ReasonPacket,
   type SubscribeFilter,
-} from './packets.js';
-import { isComplete, isIntact, isLenient, isUtf8, openBody, readString, readTopic } from './read-fields.js';
-import { type PropertyContext, readProperties } from './read-properties.js';
+} from './packets.ts';
+import { isComplete, isIntact, isLenient, isUtf8, openBody, readString, readTopic } from './read-fields.ts';
+import { type PropertyContext, readProperties } from './read-properties.ts';
 
 /** Why a packet is rejected: it is `malformed` (0x81), or it is well formed but violates the protocol (0x82). */
 export type PacketError = 'malformed' | 'protocol-error';

@@ -1,6 +1,6 @@
-import type { ByteReader } from '../../../base/bytes.js';
-import { noProperties, type Properties, type UserProperty } from './packets.js';
-import { isIntact, isLenient, readBinary, readString, readVariableInteger } from './read-fields.js';
+import type { ByteReader } from '../../../base/bytes.ts';
+import { noProperties, type Properties, type UserProperty } from './packets.ts';
+import { isIntact, isLenient, readBinary, readString, readVariableInteger } from './read-fields.ts';
 
 /** The packet type that carries a property list. `will` stands for the will properties inside CONNECT. */
 export type PropertyContext =

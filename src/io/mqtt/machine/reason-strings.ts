@@ -1,5 +1,5 @@
-import { codes } from './reason-codes.js';
-import { topicCharactersMax, topicLevelsMax } from './topic-filter.js';
+import { codes } from './reason-codes.ts';
+import { topicCharactersMax, topicLevelsMax } from './topic-filter.ts';
 
 /**
  * Returns the Reason String that accompanies a reason code, so that a client can diagnose the error without the

@@ -1,4 +1,4 @@
-import type { PublishPacket } from './packets.js';
+import type { PublishPacket } from './packets.ts';
 
 /** The heap budget to which an alias table charges its entries. */
 export interface AliasCapacity {

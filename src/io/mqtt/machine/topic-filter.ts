@@ -1,4 +1,4 @@
-import { findTenant, isTenantMqttTopic, toClusterName } from '../../../base/tenant-names.js';
+import { findTenant, isTenantMqttTopic, toClusterName } from '../../../base/tenant-names.ts';
 
 /** Maximum number of levels in a topic or filter: the limit for bus topics, minus one level for the prefix `/mqtt`. */
 export const topicLevelsMax = 31;

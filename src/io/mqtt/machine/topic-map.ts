@@ -3,9 +3,9 @@
  * `/mqtt`. A tenant (a customer who shares the cluster) has its own subtree in both: `$tenant/acme/a` in MQTT is
  * `/$tenant/acme/mqtt/a` on the bus.
  */
-import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
-import { segmentToText, topicSegment } from '../../../base/topic.js';
-import { isTenantMqttTopic, mqttTenantsRoot } from '../../../base/tenant-names.js';
+import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.ts';
+import { segmentToText, topicSegment } from '../../../base/topic.ts';
+import { isTenantMqttTopic, mqttTenantsRoot } from '../../../base/tenant-names.ts';
 
 /**
  * Maps an MQTT topic to its bus topic: `a/b` becomes `/mqtt/a/b`. Empty levels and characters that are special in bus

@@ -1,7 +1,7 @@
-import { ByteWriter } from '../../../base/bytes.js';
-import { textInto } from '../../../base/text.js';
-import type { MqttLevel, Properties } from './packets.js';
-import { findReturnCode } from './reason-codes.js';
+import { ByteWriter } from '../../../base/bytes.ts';
+import { textInto } from '../../../base/text.ts';
+import type { MqttLevel, Properties } from './packets.ts';
+import { findReturnCode } from './reason-codes.ts';
 
 /** Writes CONNACK. Returns `undefined` for a refusal that MQTT 3.1.1 has no code for. */
 export function writeConnack(level: MqttLevel, connack: Connack): Uint8Array | undefined {

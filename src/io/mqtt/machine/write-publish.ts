@@ -3,12 +3,12 @@
  * *template* is the whole encoded packet, cached on the message: one for MQTT 3 and one for MQTT 5, each with and
  * without a packet identifier. `head` is the first byte of a packet, and 0x30 is a PUBLISH with QoS 0 and no flags.
  */
-import { ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import { textInto, utf8Length } from '../../../base/text.js';
-import type { Message } from './message.js';
-import type { MqttLevel, Properties, Qos } from './packets.js';
-import { putVariableInteger, variableIntegerLength, writeProperties } from './write-packet.js';
-import { shortLivedBytes } from './short-lived-bytes.js';
+import { ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import { textInto, utf8Length } from '../../../base/text.ts';
+import type { Message } from './message.ts';
+import type { MqttLevel, Properties, Qos } from './packets.ts';
+import { putVariableInteger, variableIntegerLength, writeProperties } from './write-packet.ts';
+import { shortLivedBytes } from './short-lived-bytes.ts';
 
 /** The fields of a PUBLISH that differ between the subscribers of a message. */
 export interface PublishFields {

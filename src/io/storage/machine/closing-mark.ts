@@ -1,4 +1,4 @@
-import { BatchHeader, batchHeaderBytes, batchKinds, type Checksum, getU64, setU64 } from './layout.js';
+import { BatchHeader, batchHeaderBytes, batchKinds, type Checksum, getU64, setU64 } from './layout.ts';
 
 /**
  * A closing mark at the end of a log states that everything before it is synced, so the next open need not scan the

@@ -1,5 +1,5 @@
-import { readField } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
+import { readField } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
 
 /**
  * The manifest of a data directory: its format version, the release that wrote it, and the name of the node that last

@@ -1,4 +1,4 @@
-import { bytesToHex, hexInto } from './log-id.js';
+import { bytesToHex, hexInto } from './log-id.ts';
 
 /**
  * The binary layout of a segment, which is one file of a log: two copies of the segment header, then batches. A batch

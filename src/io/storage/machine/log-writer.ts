@@ -1,13 +1,13 @@
-import { invariant, must } from '../../../base/assert.js';
-import { ClusterError, type ErrorCode } from '../../../base/errors.js';
-import { timestampSkewMsMax } from '../../../base/time/clock-check.js';
-import type { Durability, LogRecord, NewBatch } from '../log.js';
-import { batchHeaderBytes, type Checksum } from './layout.js';
-import { PendingBatch } from './pending-batch.js';
-import { recordBytesUpperBound } from './record-writer.js';
-import { SyncPlan } from './sync-plan.js';
-import type { TargetPool } from './target-pool.js';
-import { WriterSegment } from './writer-segment.js';
+import { invariant, must } from '../../../base/assert.ts';
+import { ClusterError, type ErrorCode } from '../../../base/errors.ts';
+import { timestampSkewMsMax } from '../../../base/time/clock-check.ts';
+import type { Durability, LogRecord, NewBatch } from '../log.ts';
+import { batchHeaderBytes, type Checksum } from './layout.ts';
+import { PendingBatch } from './pending-batch.ts';
+import { recordBytesUpperBound } from './record-writer.ts';
+import { SyncPlan } from './sync-plan.ts';
+import type { TargetPool } from './target-pool.ts';
+import { WriterSegment } from './writer-segment.ts';
 
 /**
  * The I/O that a `LogWriter` requests from its driver, and its notifications. The driver reports results through

@@ -1,4 +1,4 @@
-import type { BatchOrigin, LogRecord, NewBatch } from '../log.js';
+import type { BatchOrigin, LogRecord, NewBatch } from '../log.ts';
 import {
   batchFlags,
   batchHeaderBytes,
@@ -7,9 +7,9 @@ import {
   originBytes,
   paddedBytes,
   setU64,
-} from './layout.js';
-import { hexInto } from './log-id.js';
-import { newTarget, type RecordTarget, writeRecord } from './record-writer.js';
+} from './layout.ts';
+import { hexInto } from './log-id.ts';
+import { newTarget, type RecordTarget, writeRecord } from './record-writer.ts';
 
 /**
  * The values of a batch header that depend on where and when the batch is written: the log's generation, the segment's

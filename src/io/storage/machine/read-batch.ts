@@ -1,7 +1,7 @@
-import type { BatchOrigin, RecordBatch } from '../log.js';
-import { batchFlags, type BatchHeader, getU64, originBytes } from './layout.js';
-import { bytesToHex } from './log-id.js';
-import { sliceRecords } from './record-cursor.js';
+import type { BatchOrigin, RecordBatch } from '../log.ts';
+import { batchFlags, type BatchHeader, getU64, originBytes } from './layout.ts';
+import { bytesToHex } from './log-id.ts';
+import { sliceRecords } from './record-cursor.ts';
 
 /** The range of sequences that a reader requests. */
 export interface RequestedRange {

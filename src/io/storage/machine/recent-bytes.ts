@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../base/bytes.js';
+import { emptyBytes } from '../../../base/bytes.ts';
 
 /** Largest write that is cached. For a larger one, a system call costs less than the copy. */
 const writeBytesMax = 0x1_0000;

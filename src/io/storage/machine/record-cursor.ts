@@ -1,7 +1,7 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import { bytesToText, sliceToText } from '../../../base/text.js';
-import type { RecordBatch } from '../log.js';
-import { recordHeadBytes, removedMark, writeRemoved } from './record-writer.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import { bytesToText, sliceToText } from '../../../base/text.ts';
+import type { RecordBatch } from '../log.ts';
+import { recordHeadBytes, removedMark, writeRemoved } from './record-writer.ts';
 
 /**
  * Iterates over the records of a log batch without allocating an object for each. After `open`, every `move` that

@@ -2,9 +2,9 @@
  * Encodes the records in the body of a log batch. Each has a 12-byte header, followed by its topic, its headers and its
  * value. The header has the value's length, the time relative to the batch, the topic's length and the headers' length.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { textToBytes } from '../../../base/text.js';
-import type { LogRecord, NewBatch } from '../log.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { textToBytes } from '../../../base/text.ts';
+import type { LogRecord, NewBatch } from '../log.ts';
 
 /** Size of a record's header, which precedes its topic. */
 export const recordHeadBytes = 12;

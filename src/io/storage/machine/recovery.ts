@@ -3,8 +3,8 @@
  * `SegmentScan`, and `findLogEnd` combines the results. Both also report the highest generation, the latest leader term
  * and the time of the newest batch that they found, because the log continues from those.
  */
-import { batchFlags } from './layout.js';
-import type { FileWindow, SegmentWalk } from './segment-walk.js';
+import { batchFlags } from './layout.ts';
+import type { FileWindow, SegmentWalk } from './segment-walk.ts';
 
 /** A range of sequences from `first` up to, but not including, `next`. Used for unreadable records. */
 export interface SequenceRange {

@@ -1,5 +1,5 @@
-import type { RecordBatch } from '../log.js';
-import { joinBytes, RecordCursor, removedRecords } from './record-cursor.js';
+import type { RecordBatch } from '../log.ts';
+import { joinBytes, RecordCursor, removedRecords } from './record-cursor.ts';
 
 /** Returns true if a record must be retained. */
 export type RecordFilter = (topic: string, sequence: number) => boolean;

@@ -1,5 +1,5 @@
-import { timestampSkewMsMax } from '../../../base/time/clock-check.js';
-import type { LogRetention } from '../log.js';
+import { timestampSkewMsMax } from '../../../base/time/clock-check.ts';
+import type { LogRetention } from '../log.ts';
 
 /**
  * The properties of a segment, one file of a log, that retention depends on. `first` is the sequence of its first

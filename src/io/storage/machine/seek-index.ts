@@ -1,4 +1,4 @@
-import { segmentStart } from './layout.js';
+import { segmentStart } from './layout.ts';
 
 /**
  * A sparse in-memory index from sequences to batch offsets in one segment, so that a reader need not scan from its

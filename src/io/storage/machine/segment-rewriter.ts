@@ -1,9 +1,9 @@
-import type { NewBatch, RecordBatch } from '../log.js';
-import type { Checksum, SegmentHeader } from './layout.js';
-import { PendingBatch } from './pending-batch.js';
-import { removedRecords } from './record-cursor.js';
-import { type RecordFilter, removeRecords } from './remove-records.js';
-import { WriterSegment } from './writer-segment.js';
+import type { NewBatch, RecordBatch } from '../log.ts';
+import type { Checksum, SegmentHeader } from './layout.ts';
+import { PendingBatch } from './pending-batch.ts';
+import { removedRecords } from './record-cursor.ts';
+import { type RecordFilter, removeRecords } from './remove-records.ts';
+import { WriterSegment } from './writer-segment.ts';
 
 /** A run of consecutive batches whose records were all removed. It is written as a single batch. */
 interface RemovedRun {

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../base/bytes.js';
+import { emptyBytes } from '../../../base/bytes.ts';
 import {
   alignedAt,
   BatchHeader,
@@ -8,7 +8,7 @@ import {
   batchKinds,
   batchMagic,
   type Checksum,
-} from './layout.js';
+} from './layout.ts';
 
 /** A part of a segment file in memory. */
 export interface FileWindow {

@@ -1,4 +1,4 @@
-import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
 
 /**
  * Encoding of a record in the state log. A record is one atomic batch of changes. Each change has a kind (0 delete, 1

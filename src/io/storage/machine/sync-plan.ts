@@ -1,4 +1,4 @@
-import type { WriterSegment } from './writer-segment.js';
+import type { WriterSegment } from './writer-segment.ts';
 
 /**
  * Tracks for `LogWriter` which segments (files) of a log need an `fsync`, and up to which sequence the log is durable.

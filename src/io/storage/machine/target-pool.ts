@@ -1,4 +1,4 @@
-import { newTarget, type RecordTarget } from './record-writer.js';
+import { newTarget, type RecordTarget } from './record-writer.ts';
 
 /**
  * A pool of batch buffers. All logs of a data directory share it, so an idle log holds no buffer. Sizes are powers of

@@ -1,6 +1,6 @@
-import { must } from '../../../base/assert.js';
-import { type Checksum, encodeSegmentHeader, type SegmentHeader } from './layout.js';
-import { type SegmentFile, segmentName } from './segments.js';
+import { must } from '../../../base/assert.ts';
+import { type Checksum, encodeSegmentHeader, type SegmentHeader } from './layout.ts';
+import { type SegmentFile, segmentName } from './segments.ts';
 
 /** The state that `LogWriter` keeps for one segment, a file of a log. */
 export class WriterSegment {

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { SequenceRange } from '../machine/recovery.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { SequenceRange } from '../machine/recovery.ts';
 
 /**
  * The stored record of corruption in a state store. It is needed because truncating or compacting the log removes the

@@ -1,4 +1,4 @@
-import type { StateStore, StateTable } from '../state-store.js';
+import type { StateStore, StateTable } from '../state-store.ts';
 
 /**
  * Returns a table that accepts writes even when the store is full. It is for data that has its own limit, and that no

@@ -1,10 +1,10 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import type { Logger } from '../../../base/logger.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { Files } from '../files.js';
-import type { Log } from '../log.js';
-import { readWindow } from '../read-window.js';
-import type { StateStore } from '../state-store.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { Files } from '../files.ts';
+import type { Log } from '../log.ts';
+import { readWindow } from '../read-window.ts';
+import type { StateStore } from '../state-store.ts';
 
 export interface LengthMarkDeps {
   readonly files: Files;

@@ -1,13 +1,13 @@
-import { ByteWriter } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import type { Logger } from '../../../base/logger.js';
-import { RecordCursor } from '../machine/record-cursor.js';
-import type { SequenceRange } from '../machine/recovery.js';
-import { readChanges, writeChange } from '../machine/state-change.js';
-import type { LogBatch } from '../log.js';
-import type { SegmentLog } from '../segment-log.js';
-import type { StateChange, StateStore, StateTable } from '../state-store.js';
+import { ByteWriter } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { RecordCursor } from '../machine/record-cursor.ts';
+import type { SequenceRange } from '../machine/recovery.ts';
+import { readChanges, writeChange } from '../machine/state-change.ts';
+import type { LogBatch } from '../log.ts';
+import type { SegmentLog } from '../segment-log.ts';
+import type { StateChange, StateStore, StateTable } from '../state-store.ts';
 import {
   type CorruptionRecord,
   encodeCorruptionRecord,
@@ -15,11 +15,11 @@ import {
   corruptionKey,
   internalTable,
   readCorruptionRecord,
-} from './corruption-record.js';
-import { MemoryTable, recordBytes, type TableOwner } from './memory-table.js';
-import { GrowthLimiter } from './state-reserve.js';
-import { UnstoredChanges } from './unstored-changes.js';
-import { ValueMemory } from './value-memory.js';
+} from './corruption-record.ts';
+import { MemoryTable, recordBytes, type TableOwner } from './memory-table.ts';
+import { GrowthLimiter } from './state-reserve.ts';
+import { UnstoredChanges } from './unstored-changes.ts';
+import { ValueMemory } from './value-memory.ts';
 
 /**
  * Implements `StateStore`: all tables are in memory, and every change is appended to one log, which `open` replays.

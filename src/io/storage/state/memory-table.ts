@@ -1,5 +1,5 @@
-import type { StateTable } from '../state-store.js';
-import { type StoredValue, valueToBytes } from './value-memory.js';
+import type { StateTable } from '../state-store.ts';
+import { type StoredValue, valueToBytes } from './value-memory.ts';
 
 /** The store to which a table passes its changes. */
 export interface TableOwner {

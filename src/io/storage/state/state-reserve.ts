@@ -1,5 +1,5 @@
-import type { StateChange } from '../state-store.js';
-import { type MemoryTable, recordBytes } from './memory-table.js';
+import type { StateChange } from '../state-store.ts';
+import { type MemoryTable, recordBytes } from './memory-table.ts';
 
 /**
  * Fractions of the store's limit: the maximum size of a small table (`smallShare`), and the total growth allowed to

@@ -1,5 +1,5 @@
-import { must } from '../../../base/assert.js';
-import { emptyBytes } from '../../../base/bytes.js';
+import { must } from '../../../base/assert.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
 
 /** A value in memory, as a range of a shared block. A typed array view per value would double the memory use. */
 export interface StoredValue {

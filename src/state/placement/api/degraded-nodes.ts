@@ -1,15 +1,15 @@
-import { findAddress } from '../../../base/address.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { atGrid } from '../../../base/time/grid.js';
-import type { CpuThrottling } from '../../../io/nodejs/read-throttling.js';
-import { type Concern, type HealthFinding, healthOf } from '../../../host/node-health.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
-import { findStoringMembers } from '../../../host/member-traits.js';
-import { addReadinessCheck } from '../../../host/readiness.js';
-import { registry } from '../../registry/feature.js';
-import { CpuWatch } from '../cpu-watch.js';
+import { findAddress } from '../../../base/address.ts';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { atGrid } from '../../../base/time/grid.ts';
+import type { CpuThrottling } from '../../../io/nodejs/read-throttling.ts';
+import { type Concern, type HealthFinding, healthOf } from '../../../host/node-health.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { findStoringMembers } from '../../../host/member-traits.ts';
+import { addReadinessCheck } from '../../../host/readiness.ts';
+import { registry } from '../../registry/feature.ts';
+import { CpuWatch } from '../cpu-watch.ts';
 import {
   probePeersMs,
   chooseAnnouncedMs,
@@ -20,9 +20,9 @@ import {
   type CpuMeasurement,
   Degradation,
   type DegradationCause,
-} from '../machine/degradation.js';
-import { cpuRow, degradedRow, type Starvation, starvationToBytes, syncRow } from '../placement-rows.js';
-import { StarvedPeers } from '../starved-peers.js';
+} from '../machine/degradation.ts';
+import { cpuRow, degradedRow, type Starvation, starvationToBytes, syncRow } from '../placement-rows.ts';
+import { StarvedPeers } from '../starved-peers.ts';
 
 /** A cluster with at least this many nodes with a data directory must survive two concurrent failures. */
 export const largeClusterNodes = 5;

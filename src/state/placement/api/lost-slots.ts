@@ -4,8 +4,8 @@
  * role, the registry has a *claim* for each slot under `claimsPath/ROLE/slots/N`, which lists the nodes that are its
  * in-sync replicas. Writing the key `claimsPath/ROLE/ended` voids all earlier claims of the role.
  */
-import type { Registry } from '../../registry/api.js';
-import { claimsPath, jsonToClaim } from '../claim-json.js';
+import type { Registry } from '../../registry/api.ts';
+import { claimsPath, jsonToClaim } from '../claim-json.ts';
 
 /** The strict slots of one role whose replicas are all on the given nodes. */
 export interface LostSlots {

@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../base/errors.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
 
 /**
  * The error with which the owner of a key rejects a call whose method its version of the program does not have, as

@@ -1,5 +1,5 @@
-import type { StateStore } from '../../../io/storage/state-store.js';
-import { metadataKey, StoredFormat } from '../stored/stored-format.js';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import { metadataKey, StoredFormat } from '../stored/stored-format.ts';
 
 /**
  * Reads from a data directory into how many slots (groups of keys) a placement role was divided, without starting

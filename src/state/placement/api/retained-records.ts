@@ -1,8 +1,8 @@
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { type DataOwners, dataOwnersOf } from '../../../host/data-owners.js';
-import { perNode } from '../../../host/host-of.js';
-import type { StateStore, StateTable } from '../../../io/storage/state-store.js';
-import { headTableOf, listRoleTables, tableToRole } from './stored-roles.js';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { type DataOwners, dataOwnersOf } from '../../../host/data-owners.ts';
+import { perNode } from '../../../host/host-of.ts';
+import type { StateStore, StateTable } from '../../../io/storage/state-store.ts';
+import { headTableOf, listRoleTables, tableToRole } from './stored-roles.ts';
 
 /** The key that marks a role as ended, in its head table. Its value is the revision that ended the role. */
 const endedRevisionKey = 'spared';

@@ -3,15 +3,15 @@
  * of one rule, and its keys are grouped into *slots* with one owner node each. A strict role also has *claims* in the
  * registry, which name the owner of each slot.
  */
-import { ClusterError } from '../../../base/errors.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import type { TenantSearch } from '../../../host/tenant-part.js';
-import { registry } from '../../registry/feature.js';
-import type { PlacedRole } from '../api.js';
-import { claimsPath } from '../claim-json.js';
-import { placement } from '../feature.js';
-import { StoredFormat } from '../stored/stored-format.js';
-import { headTableOf, listRoleTables } from './stored-roles.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { TenantSearch } from '../../../host/tenant-part.ts';
+import { registry } from '../../registry/feature.ts';
+import type { PlacedRole } from '../api.ts';
+import { claimsPath } from '../claim-json.ts';
+import { placement } from '../feature.ts';
+import { StoredFormat } from '../stored/stored-format.ts';
+import { headTableOf, listRoleTables } from './stored-roles.ts';
 
 /**
  * Reports to a search for tenant data the roles that belong to a tenant as a whole: their records on this node, and

@@ -1,9 +1,9 @@
-import type { SharedTable } from '../../../cluster/table/api.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import type { NodeId } from '../../../base/ids.js';
-import { waitFor, waitUntil } from '../../../base/time/waiting.js';
-import { readRoleRow, roleKey, successorKey } from '../placement-rows.js';
+import type { SharedTable } from '../../../cluster/table/api.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import { waitFor, waitUntil } from '../../../base/time/waiting.ts';
+import { readRoleRow, roleKey, successorKey } from '../placement-rows.ts';
 
 const roundTripMsMax = 1000;
 /**

@@ -3,10 +3,10 @@
  * placement. A *role* is one kind of keys, which are grouped into *slots*. In the state store, each slot has tables of
  * records, and a *head* that says which changes they contain.
  */
-import type { SharedTable } from '../../../cluster/table/api.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
-import { roleKey } from '../placement-rows.js';
+import type { SharedTable } from '../../../cluster/table/api.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import { roleKey } from '../placement-rows.ts';
 
 /** The name of the state store's table with the metadata of a role and the heads of its slots. */
 export function headTableOf(role: string): string {

@@ -1,6 +1,6 @@
-import type { Registry } from '../../registry/api.js';
-import { claimsPath } from '../claim-json.js';
-import { roleToResourceId } from './retained-records.js';
+import type { Registry } from '../../registry/api.ts';
+import { claimsPath } from '../claim-json.ts';
+import { roleToResourceId } from './retained-records.ts';
 
 /** Max keys in one commit, because external registries limit its operations. */
 const batchMax = 32;

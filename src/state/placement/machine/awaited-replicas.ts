@@ -1,8 +1,8 @@
-import { findOutsidersAhead } from './outsiders.js';
-import type { RoleContext } from './role-context.js';
-import type { Source } from './slot-sources.js';
-import type { Takeover, SlotState } from './slot-state.js';
-import { isReplica } from './strict-ledger.js';
+import { findOutsidersAhead } from './outsiders.ts';
+import type { RoleContext } from './role-context.ts';
+import type { Source } from './slot-sources.ts';
+import type { Takeover, SlotState } from './slot-state.ts';
+import { isReplica } from './strict-ledger.ts';
 
 /**
  * Returns the replicas that this node must wait for before it takes over a strict slot, a group of keys that must lose

@@ -1,5 +1,5 @@
-import type { RoleContext } from './role-context.js';
-import type { SlotState } from './slot-state.js';
+import type { RoleContext } from './role-context.ts';
+import type { SlotState } from './slot-state.ts';
 
 /**
  * Gives background slots their new follower or owner in batches, after nodes have joined or left. A *slot* is a group

@@ -1,8 +1,8 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { NodeId } from '../../../base/ids.js';
-import { replicaLeaseMs } from './replica-leases.js';
-import { leaseGraceMs, leaseMs } from './lease.js';
-import type { Term } from './term.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import { replicaLeaseMs } from './replica-leases.ts';
+import { leaseGraceMs, leaseMs } from './lease.ts';
+import type { Term } from './term.ts';
 
 /**
  * Tracks which nodes take part in placement, and which leases this node has granted them. Both keep a slot (a group of

@@ -8,9 +8,9 @@
  * the change. `strict.listed` are the followers in that list, and `strict.proposed` those in a new list that is being
  * written.
  */
-import { invariant } from '../../../base/assert.js';
-import type { RoleContext } from './role-context.js';
-import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
+import { invariant } from '../../../base/assert.ts';
+import type { RoleContext } from './role-context.ts';
+import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.ts';
 
 /**
  * Advances the confirmed change number of an owned slot, and calls the callbacks that wait for it. A response must

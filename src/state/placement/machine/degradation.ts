@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
 
 /** Why a node that still works considers itself degraded. */
 export type DegradationCause = 'slow-disk' | 'cut-off' | 'starved';

@@ -1,9 +1,9 @@
-import { invariant } from '../../../base/assert.js';
-import type { ForgetMessage, KeyChange, RecordsMessage } from './placement-messages.js';
-import type { RoleContext } from './role-context.js';
-import { SlotContents } from './slot-contents.js';
-import type { Following, IncomingTransfer, SlotState } from './slot-state.js';
-import { compareTerms, type Term } from './term.js';
+import { invariant } from '../../../base/assert.ts';
+import type { ForgetMessage, KeyChange, RecordsMessage } from './placement-messages.ts';
+import type { RoleContext } from './role-context.ts';
+import { SlotContents } from './slot-contents.ts';
+import type { Following, IncomingTransfer, SlotState } from './slot-state.ts';
+import { compareTerms, type Term } from './term.ts';
 
 /**
  * The follower's side of replication for *slots*, the groups of keys that placement assigns to an owner node.

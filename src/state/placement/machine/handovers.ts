@@ -1,7 +1,7 @@
-import { invariant } from '../../../base/assert.js';
-import { isInSync, isListed } from './confirmations.js';
-import type { RoleContext } from './role-context.js';
-import type { Handover, Ownership, SlotState } from './slot-state.js';
+import { invariant } from '../../../base/assert.ts';
+import { isInSync, isListed } from './confirmations.ts';
+import type { RoleContext } from './role-context.ts';
+import type { Handover, Ownership, SlotState } from './slot-state.ts';
 
 /** Handovers that share a concurrency limit. */
 interface HandoverQueue {

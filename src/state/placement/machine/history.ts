@@ -3,8 +3,8 @@
  * one node owns the slot, and the changes of each term are numbered from 1. Nodes compare histories to find out who has
  * the newest records, and whether they must be merged.
  */
-import type { NodeId } from '../../../base/ids.js';
-import { compareTerms, type Term, type Version } from './term.js';
+import type { NodeId } from '../../../base/ids.ts';
+import { compareTerms, type Term, type Version } from './term.ts';
 
 /** One term of a history, and the number of the last of its changes that the history contains. */
 export interface HistoryEntry {

@@ -1,4 +1,4 @@
-import { hashText } from '../../../base/hash.js';
+import { hashText } from '../../../base/hash.ts';
 
 /**
  * The slot of a key: the hash bucket with which it is assigned to a node and moves between nodes. Every node must

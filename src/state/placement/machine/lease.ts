@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../base/clock.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
 
 /**
  * The lease under which a node serves its slots, the groups of keys that it owns. It keeps a node that was paused or

@@ -1,6 +1,6 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { SlotEnd } from '../data-directory-contract.js';
-import type { Source } from './slot-sources.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { SlotEnd } from '../data-directory-contract.ts';
+import type { Source } from './slot-sources.ts';
 
 /**
  * The newest change of a slot on each outsider, as the counter of the owner's term and the change's number; `undefined`

@@ -6,8 +6,8 @@
  * node has. A term is *partial* if its owner began without the records of the last one, for example because both
  * replicas were down. Later terms inherit the mark until a node supplies those records.
  */
-import { compareNewest, type History } from './history.js';
-import { compareTerms, isPartialTerm, type Term } from './term.js';
+import { compareNewest, type History } from './history.ts';
+import { compareTerms, isPartialTerm, type Term } from './term.ts';
 
 /** True if the newest of these histories began without earlier records, and none of the others supplies them. */
 export function staysPartial(histories: readonly History[]): boolean {

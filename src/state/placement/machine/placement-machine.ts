@@ -1,17 +1,17 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { NodeId } from '../../../base/ids.js';
-import { RateLimit } from '../../../base/time/rate-limit.js';
-import { ClusterView } from './cluster-view.js';
-import { noHistory } from './history.js';
-import { ReplicaLeases } from './replica-leases.js';
-import { Lease, leaseRequestMs } from './lease.js';
-import type { OwnerDirectory } from './owner-directory.js';
-import { placementLimits, toSlowLimits } from './placement-limits.js';
-import type { NodeMessage, SlotMessage } from './placement-messages.js';
-import { Ranking } from './ranking.js';
-import { RoleContext, type RoleEffects, type RoleSettings } from './role-context.js';
-import { RoleMachine } from './role-machine.js';
-import type { StrictLedger } from './strict-ledger.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import { RateLimit } from '../../../base/time/rate-limit.ts';
+import { ClusterView } from './cluster-view.ts';
+import { noHistory } from './history.ts';
+import { ReplicaLeases } from './replica-leases.ts';
+import { Lease, leaseRequestMs } from './lease.ts';
+import type { OwnerDirectory } from './owner-directory.ts';
+import { placementLimits, toSlowLimits } from './placement-limits.ts';
+import type { NodeMessage, SlotMessage } from './placement-messages.ts';
+import { Ranking } from './ranking.ts';
+import { RoleContext, type RoleEffects, type RoleSettings } from './role-context.ts';
+import { RoleMachine } from './role-machine.ts';
+import type { StrictLedger } from './strict-ledger.ts';
 
 /** Effects that the driver performs for `PlacementMachine`. Messages to one node arrive in order, or not at all. */
 export interface PlacementEffects {

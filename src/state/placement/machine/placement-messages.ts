@@ -3,9 +3,9 @@
  * *followers*. A *term* is one period of ownership, whose changes are numbered. A *history* summarizes which changes of
  * which terms a node has. A *lease* assures an owner for a short time that nobody has replaced it.
  */
-import type { History } from './history.js';
-import type { StoredRecord } from './record-memory.js';
-import type { Term } from './term.js';
+import type { History } from './history.ts';
+import type { StoredRecord } from './record-memory.ts';
+import type { Term } from './term.ts';
 
 /**
  * Messages between nodes about one slot. `attempt` numbers the transfers of a node, so that late chunks of an old one

@@ -27,12 +27,12 @@
  *
  * Messages 24 to 26 are sent only to nodes whose role row has a `stance`; earlier releases do not know them.
  */
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { nodeNameBytesMax } from '../../../base/limits.js';
-import { History, type HistoryEntry, historyTermsMax } from './history.js';
-import type { KeyChange, NodeMessage, RecordsMessage, SlotMessage } from './placement-messages.js';
-import type { StoredRecord } from './record-memory.js';
-import type { Term } from './term.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { nodeNameBytesMax } from '../../../base/limits.ts';
+import { History, type HistoryEntry, historyTermsMax } from './history.ts';
+import type { KeyChange, NodeMessage, RecordsMessage, SlotMessage } from './placement-messages.ts';
+import type { StoredRecord } from './record-memory.ts';
+import type { Term } from './term.ts';
 
 /** Version of an item. */
 export const placementWireVersion = 1;

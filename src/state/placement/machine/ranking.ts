@@ -1,5 +1,5 @@
-import { addHash, hashText } from '../../../base/hash.js';
-import { findOnlyZone, spreadOverZones } from '../../../base/zone-spread.js';
+import { addHash, hashText } from '../../../base/hash.ts';
+import { findOnlyZone, spreadOverZones } from '../../../base/zone-spread.ts';
 
 /** A node that can own slots (groups of keys) of a role, which is one kind of keys. */
 export interface Candidate {

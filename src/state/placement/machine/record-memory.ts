@@ -1,5 +1,5 @@
-import { emptyBytes } from '../../../base/bytes.js';
-import type { Term, Version } from './term.js';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { Term, Version } from './term.ts';
 
 /** The value of a record, with the version of the change that wrote it. */
 export interface StoredRecord extends Version {

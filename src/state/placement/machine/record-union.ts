@@ -1,9 +1,9 @@
-import type { RecordSide } from '../api.js';
-import { type History, noHistory } from './history.js';
-import { partialSince } from './partial-terms.js';
-import type { PackedRecord, RecordMemory } from './record-memory.js';
-import { SlotContents } from './slot-contents.js';
-import { compareTerms, compareVersions, type Term, type Version } from './term.js';
+import type { RecordSide } from '../api.ts';
+import { type History, noHistory } from './history.ts';
+import { partialSince } from './partial-terms.ts';
+import type { PackedRecord, RecordMemory } from './record-memory.ts';
+import { SlotContents } from './slot-contents.ts';
+import { compareTerms, compareVersions, type Term, type Version } from './term.ts';
 
 /**
  * Resolves a record that several sides changed. Complete sides come before partial ones, and among equals the newest

@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../base/clock.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
 
 interface ReplicaLease {
   /** The ID of the last request that the node granted. IDs are consecutive. */

@@ -4,11 +4,11 @@
  * change and so may take over. `strict.listed` has the followers in that list, and `strict.proposed` those in a claim
  * that is being written. `RoleMachine` calls these functions.
  */
-import { invariant } from '../../../base/assert.js';
-import { isInSync, isOnSuitableHost, isResponsive, isListed } from './confirmations.js';
-import type { RoleContext } from './role-context.js';
-import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
-import type { SlotClaim } from './strict-ledger.js';
+import { invariant } from '../../../base/assert.ts';
+import { isInSync, isOnSuitableHost, isResponsive, isListed } from './confirmations.ts';
+import type { RoleContext } from './role-context.ts';
+import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.ts';
+import type { SlotClaim } from './strict-ledger.ts';
 
 /**
  * Writes the list of in-sync replicas if it has changed. Returns true if it needs no change. `onWritten` is called with

@@ -1,4 +1,4 @@
-import { invariant } from '../../../base/assert.js';
+import { invariant } from '../../../base/assert.ts';
 import {
   confirmChanges,
   confirmWhenStored,
@@ -6,13 +6,13 @@ import {
   isOnSuitableHost,
   isFullyReplicated,
   isListed,
-} from './confirmations.js';
-import { type History, noHistory } from './history.js';
-import { completes } from './partial-terms.js';
-import type { KeyChange } from './placement-messages.js';
-import type { RoleContext } from './role-context.js';
-import type { Follower, Ownership, SlotState, WaitingChange } from './slot-state.js';
-import type { Transfers } from './transfers.js';
+} from './confirmations.ts';
+import { type History, noHistory } from './history.ts';
+import { completes } from './partial-terms.ts';
+import type { KeyChange } from './placement-messages.ts';
+import type { RoleContext } from './role-context.ts';
+import type { Follower, Ownership, SlotState, WaitingChange } from './slot-state.ts';
+import type { Transfers } from './transfers.ts';
 
 /**
  * The owner's side of replication for *slots*, the groups of keys that placement assigns to nodes. It chooses the

@@ -4,25 +4,25 @@
  * is the code that defines the role and handles its calls. A *strict* role records owners and replicas in the registry
  * (the *ledger*), so that a slot never has two owners.
  */
-import { invariant } from '../../../base/assert.js';
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { ClusterView } from './cluster-view.js';
-import type { ReplicaLeases } from './replica-leases.js';
-import type { Lease } from './lease.js';
-import type { Outsiders } from './outsiders.js';
-import type { OwnerDirectory } from './owner-directory.js';
-import { endsPartial } from './partial-terms.js';
-import type { PlacementLimits } from './placement-limits.js';
-import type { SlotMessage } from './placement-messages.js';
-import type { Ranking } from './ranking.js';
-import { RecordMemory } from './record-memory.js';
-import type { MergeRecords, Standing } from './record-union.js';
-import { ServingCheck } from './serving-check.js';
-import { responseAgeMsMax, type OtherNodes, SessionGap } from './session-gap.js';
-import type { SlotContents } from './slot-contents.js';
-import { SlotThrottle, unthrottledSlotsMax } from './slot-throttle.js';
-import { type Follower, type Ownership, SlotState } from './slot-state.js';
-import type { StrictLedger } from './strict-ledger.js';
+import { invariant } from '../../../base/assert.ts';
+import { after, type MonotonicMs } from '../../../base/clock.ts';
+import type { ClusterView } from './cluster-view.ts';
+import type { ReplicaLeases } from './replica-leases.ts';
+import type { Lease } from './lease.ts';
+import type { Outsiders } from './outsiders.ts';
+import type { OwnerDirectory } from './owner-directory.ts';
+import { endsPartial } from './partial-terms.ts';
+import type { PlacementLimits } from './placement-limits.ts';
+import type { SlotMessage } from './placement-messages.ts';
+import type { Ranking } from './ranking.ts';
+import { RecordMemory } from './record-memory.ts';
+import type { MergeRecords, Standing } from './record-union.ts';
+import { ServingCheck } from './serving-check.ts';
+import { responseAgeMsMax, type OtherNodes, SessionGap } from './session-gap.ts';
+import type { SlotContents } from './slot-contents.ts';
+import { SlotThrottle, unthrottledSlotsMax } from './slot-throttle.ts';
+import { type Follower, type Ownership, SlotState } from './slot-state.ts';
+import type { StrictLedger } from './strict-ledger.ts';
 
 /** Effects that the driver performs for the state machine of a role. */
 export interface RoleEffects {

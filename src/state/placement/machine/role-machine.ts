@@ -1,22 +1,22 @@
-import { must } from '../../../base/assert.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { RateLimit } from '../../../base/time/rate-limit.js';
-import { BackgroundMoves } from './background-moves.js';
-import { confirmChanges, isFullyReplicated } from './confirmations.js';
-import { Replicator } from './replicator.js';
-import { Followings } from './following.js';
-import { Handovers } from './handovers.js';
-import { noHistory } from './history.js';
-import { updateReplicaList, renewClaim } from './replica-list.js';
-import type { KeyChange, RecordsMessage, SlotMessage } from './placement-messages.js';
-import { type Candidate, Ranking } from './ranking.js';
-import type { RoleContext } from './role-context.js';
-import type { Ownership, SlotState, WaitingChange } from './slot-state.js';
-import { StepBudget } from './step-budget.js';
-import { TakeoverScheduler } from './takeover-scheduler.js';
-import { Takeovers } from './takeovers.js';
-import { compareTerms, type Term } from './term.js';
-import { Transfers } from './transfers.js';
+import { must } from '../../../base/assert.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { RateLimit } from '../../../base/time/rate-limit.ts';
+import { BackgroundMoves } from './background-moves.ts';
+import { confirmChanges, isFullyReplicated } from './confirmations.ts';
+import { Replicator } from './replicator.ts';
+import { Followings } from './following.ts';
+import { Handovers } from './handovers.ts';
+import { noHistory } from './history.ts';
+import { updateReplicaList, renewClaim } from './replica-list.ts';
+import type { KeyChange, RecordsMessage, SlotMessage } from './placement-messages.ts';
+import { type Candidate, Ranking } from './ranking.ts';
+import type { RoleContext } from './role-context.ts';
+import type { Ownership, SlotState, WaitingChange } from './slot-state.ts';
+import { StepBudget } from './step-budget.ts';
+import { TakeoverScheduler } from './takeover-scheduler.ts';
+import { Takeovers } from './takeovers.ts';
+import { compareTerms, type Term } from './term.ts';
+import { Transfers } from './transfers.ts';
 
 /**
  * The state machine of one role on one node: which slots it owns, who replicates them, and where they should move. A

@@ -1,6 +1,6 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { ReplicaLeases } from './replica-leases.js';
-import type { Ownership, SlotState } from './slot-state.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { ReplicaLeases } from './replica-leases.ts';
+import type { Ownership, SlotState } from './slot-state.ts';
 
 /** The part of `RoleContext` that the check reads. */
 interface CheckedRole {

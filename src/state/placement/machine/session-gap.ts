@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../base/clock.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
 
 /**
  * Max time for which a node keeps its strict slots (groups of keys) after its registry session has ended. See

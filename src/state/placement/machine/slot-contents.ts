@@ -1,8 +1,8 @@
-import { must } from '../../../base/assert.js';
-import { addHash } from '../../../base/hash.js';
-import { type History, noHistory } from './history.js';
-import type { PackedRecord, RecordMemory } from './record-memory.js';
-import type { Term } from './term.js';
+import { must } from '../../../base/assert.ts';
+import { addHash } from '../../../base/hash.ts';
+import { type History, noHistory } from './history.ts';
+import type { PackedRecord, RecordMemory } from './record-memory.ts';
+import type { Term } from './term.ts';
 
 /**
  * The data that a node has of one *slot*, a group of keys that placement replicates as a unit: its records, and the

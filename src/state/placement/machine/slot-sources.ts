@@ -3,8 +3,8 @@
  * *history*: the changes that it has from each *term*, or period of ownership. For a strict slot, the *claim* in the
  * registry lists the in-sync replicas (`holders`), and `listedIn` is the counter of the term that wrote the list.
  */
-import { compareNewest, type History } from './history.js';
-import { isReplica, type SlotClaim, type StrictLedger } from './strict-ledger.js';
+import { compareNewest, type History } from './history.ts';
+import { isReplica, type SlotClaim, type StrictLedger } from './strict-ledger.ts';
 
 /** A node, and the history of its records of a slot. */
 export type Source = readonly [node: string, history: History];

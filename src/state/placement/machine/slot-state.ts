@@ -4,15 +4,15 @@
  * (replicas) have stored it. For a *strict* slot, the registry has a *claim* that names the owner and lists the in-sync
  * replicas.
  */
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { SlotEnd } from '../data-directory-contract.js';
-import type { History } from './history.js';
-import type { NewestChangeByOutsider } from './outsiders.js';
-import type { PackedRecord } from './record-memory.js';
-import type { RecordUnion } from './record-union.js';
-import { SlotContents } from './slot-contents.js';
-import type { LedgerEntry } from './strict-ledger.js';
-import type { Term } from './term.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { SlotEnd } from '../data-directory-contract.ts';
+import type { History } from './history.ts';
+import type { NewestChangeByOutsider } from './outsiders.ts';
+import type { PackedRecord } from './record-memory.ts';
+import type { RecordUnion } from './record-union.ts';
+import { SlotContents } from './slot-contents.ts';
+import type { LedgerEntry } from './strict-ledger.ts';
+import type { Term } from './term.ts';
 
 /**
  * The state of one slot on one node. At most one of `takeover`, `ownership` and `following` is set; with none, the slot

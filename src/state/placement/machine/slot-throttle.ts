@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import { replicaLeaseMs } from './replica-leases.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { replicaLeaseMs } from './replica-leases.ts';
 
 /** A role with up to this many slots is not throttled, because all of them together are little work. */
 export const unthrottledSlotsMax = 256;

@@ -3,9 +3,9 @@
  * *slots*, and a node serves a slot only after it has written a *claim* for it to the registry, by compare-and-set. A
  * *term* is one such period of ownership. `RegistryLedger` implements the interface below.
  */
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { History } from './history.js';
-import type { Term } from './term.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { History } from './history.ts';
+import type { Term } from './term.ts';
 
 /** The registry's entry for a slot of a strict role: its owner and its in-sync replicas. */
 export interface SlotClaim {

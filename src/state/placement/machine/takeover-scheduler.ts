@@ -1,6 +1,6 @@
-import type { RoleContext } from './role-context.js';
-import type { SlotState } from './slot-state.js';
-import { loneTakeoverRecords, type StepBudget, takeoverRecords } from './step-budget.js';
+import type { RoleContext } from './role-context.ts';
+import type { SlotState } from './slot-state.ts';
+import { loneTakeoverRecords, type StepBudget, takeoverRecords } from './step-budget.ts';
 
 /**
  * What a deferred takeover waits for:

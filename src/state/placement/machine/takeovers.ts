@@ -1,18 +1,18 @@
-import { invariant } from '../../../base/assert.js';
-import type { MonotonicMs } from '../../../base/clock.js';
-import { findAwaitedReplicas } from './awaited-replicas.js';
-import { addChunk } from './following.js';
-import type { History } from './history.js';
-import { findOutsidersAhead, type Outsiders } from './outsiders.js';
-import { endsPartial, staysPartial } from './partial-terms.js';
-import type { RecordsMessage } from './placement-messages.js';
-import { isLoneStarter, type MergeRecords, RecordUnion, type Standing } from './record-union.js';
-import type { RoleContext } from './role-context.js';
-import { SlotContents } from './slot-contents.js';
-import { chooseSources, chooseStrictSources, type Source } from './slot-sources.js';
-import { type IncomingTransfer, Ownership, type Takeover, type SlotState } from './slot-state.js';
-import { isReplica, type LedgerEntry } from './strict-ledger.js';
-import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
+import { invariant } from '../../../base/assert.ts';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import { findAwaitedReplicas } from './awaited-replicas.ts';
+import { addChunk } from './following.ts';
+import type { History } from './history.ts';
+import { findOutsidersAhead, type Outsiders } from './outsiders.ts';
+import { endsPartial, staysPartial } from './partial-terms.ts';
+import type { RecordsMessage } from './placement-messages.ts';
+import { isLoneStarter, type MergeRecords, RecordUnion, type Standing } from './record-union.ts';
+import type { RoleContext } from './role-context.ts';
+import { SlotContents } from './slot-contents.ts';
+import { chooseSources, chooseStrictSources, type Source } from './slot-sources.ts';
+import { type IncomingTransfer, Ownership, type Takeover, type SlotState } from './slot-state.ts';
+import { isReplica, type LedgerEntry } from './strict-ledger.ts';
+import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.ts';
 
 /**
  * The protocol by which a node becomes the owner of a *slot* (a group of keys), on both sides: sending `ask`, and

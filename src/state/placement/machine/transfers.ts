@@ -1,10 +1,10 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { RateLimit } from '../../../base/time/rate-limit.js';
-import type { History } from './history.js';
-import type { StoredRecord } from './record-memory.js';
-import type { RoleContext } from './role-context.js';
-import type { SlotState, TransferOrder } from './slot-state.js';
-import type { StepBudget } from './step-budget.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { RateLimit } from '../../../base/time/rate-limit.ts';
+import type { History } from './history.ts';
+import type { StoredRecord } from './record-memory.ts';
+import type { RoleContext } from './role-context.ts';
+import type { SlotState, TransferOrder } from './slot-state.ts';
+import type { StepBudget } from './step-budget.ts';
 
 /**
  * The priority of a transfer. `awaited`: calls are waiting for the records, so the rate limit does not apply. `repair`:

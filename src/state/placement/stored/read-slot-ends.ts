@@ -1,6 +1,6 @@
-import type { StateStore } from '../../../io/storage/state-store.js';
-import type { SlotEnd } from '../data-directory-contract.js';
-import { metadataKey, StoredFormat, strictKey } from './stored-format.js';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import type { SlotEnd } from '../data-directory-contract.ts';
+import { metadataKey, StoredFormat, strictKey } from './stored-format.ts';
 
 /**
  * Reads the position of the newest change of each slot (group of keys) of a placement role from this node's data

@@ -1,16 +1,16 @@
-import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import { endTurnWith } from '../../../base/time/slices.js';
-import { nextTurn, sleep } from '../../../base/time/waiting.js';
-import type { RoleContext } from '../machine/role-context.js';
-import type { SlotContents } from '../machine/slot-contents.js';
-import type { SlotState } from '../machine/slot-state.js';
-import type { PlacementRole } from '../api.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
-import { sameTurnKeysMax, SlotTables, atomicKeysMax, type UnstoredSlot, WritePlan } from './slot-tables.js';
-import { isStoreFull } from './store-capacity.js';
-import { metadataKey, type RoleMetadata, StoredFormat, strictKey } from './stored-format.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { endTurnWith } from '../../../base/time/slices.ts';
+import { nextTurn, sleep } from '../../../base/time/waiting.ts';
+import type { RoleContext } from '../machine/role-context.ts';
+import type { SlotContents } from '../machine/slot-contents.ts';
+import type { SlotState } from '../machine/slot-state.ts';
+import type { PlacementRole } from '../api.ts';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import { sameTurnKeysMax, SlotTables, atomicKeysMax, type UnstoredSlot, WritePlan } from './slot-tables.ts';
+import { isStoreFull } from './store-capacity.ts';
+import { metadataKey, type RoleMetadata, StoredFormat, strictKey } from './stored-format.ts';
 
 export interface RoleStoreDeps {
   readonly state: StateStore;

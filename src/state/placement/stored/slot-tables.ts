@@ -1,12 +1,12 @@
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import { corruptHistory } from '../machine/history.js';
-import type { PackedRecord, RecordMemory, StoredRecord } from '../machine/record-memory.js';
-import type { RoleContext } from '../machine/role-context.js';
-import { SlotContents } from '../machine/slot-contents.js';
-import type { SlotState } from '../machine/slot-state.js';
-import { laterTerm, type Term } from '../machine/term.js';
-import type { StateChange, StateStore } from '../../../io/storage/state-store.js';
-import type { StoredFormat, StoredHead } from './stored-format.js';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import { corruptHistory } from '../machine/history.ts';
+import type { PackedRecord, RecordMemory, StoredRecord } from '../machine/record-memory.ts';
+import type { RoleContext } from '../machine/role-context.ts';
+import { SlotContents } from '../machine/slot-contents.ts';
+import type { SlotState } from '../machine/slot-state.ts';
+import { laterTerm, type Term } from '../machine/term.ts';
+import type { StateChange, StateStore } from '../../../io/storage/state-store.ts';
+import type { StoredFormat, StoredHead } from './stored-format.ts';
 
 /**
  * The unwritten changes of a slot: the changed keys, and whether its history (the summary of its changes) was replaced.

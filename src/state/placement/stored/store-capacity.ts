@@ -3,12 +3,12 @@
  * that need more space can be rejected while the owner of their keys or one of its replicas is full, and the operator
  * gets a warning.
  */
-import { ClusterError } from '../../../base/errors.js';
-import type { WarningLog } from '../../../base/warning-log.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
-import type { RoleContext } from '../machine/role-context.js';
-import type { RoleView } from '../role-view.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { WarningLog } from '../../../base/warning-log.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import type { RoleContext } from '../machine/role-context.ts';
+import type { RoleView } from '../role-view.ts';
 
 const remedy = 'objects, shared data, retained messages or sessions, or add nodes';
 

@@ -3,14 +3,14 @@
  * role has one table of heads, one of values that are the same in every slot, and two record tables for each slot: its
  * *sides* 0 and 1, so that it can be rewritten atomically. `docs/reference/formats.md` describes the bytes.
  */
-import { BytePool } from '../../../base/byte-pool.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { nodeNameBytesMax } from '../../../base/limits.js';
-import { headTableOf } from '../api/stored-roles.js';
-import type { History } from '../machine/history.js';
-import { readHistory, readTerm, writeHistory, writeTerm } from '../machine/placement-wire.js';
-import type { StoredRecord } from '../machine/record-memory.js';
+import { BytePool } from '../../../base/byte-pool.ts';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { nodeNameBytesMax } from '../../../base/limits.ts';
+import { headTableOf } from '../api/stored-roles.ts';
+import type { History } from '../machine/history.ts';
+import { readHistory, readTerm, writeHistory, writeTerm } from '../machine/placement-wire.ts';
+import type { StoredRecord } from '../machine/record-memory.ts';
 
 /** The stored metadata of a role as a whole. */
 export interface RoleMetadata {

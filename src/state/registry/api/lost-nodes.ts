@@ -1,5 +1,5 @@
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Registry } from '../api.js';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Registry } from '../api.ts';
 
 /**
  * An operator declares a node lost for good with a key `/lost/NAME` below this path. The node removes it when it joins

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import type { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
 
 /** A key of the registry with its value. */
 export interface RegistryEntry {

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { checkInteger, checkOptionNames, describeGiven } from '../../../base/option-checks.js';
-import { isWellFormed, utf8Length } from '../../../base/text.js';
-import type { RegistryCommit, RegistryWrite } from './registry-backend.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkInteger, checkOptionNames, describeGiven } from '../../../base/option-checks.ts';
+import { isWellFormed, utf8Length } from '../../../base/text.ts';
+import type { RegistryCommit, RegistryWrite } from './registry-backend.ts';
 
 const pathBytesMax = 700;
 const valueBytesMax = 0x10_0000;

@@ -3,10 +3,10 @@
  * node that keeps the registry by Raft, and `group` is the id of the registry to which it belongs. The restored
  * registry gets new ids, so that its voters cannot be mistaken for those of the original cluster.
  */
-import { ClusterError } from '../../../base/errors.js';
-import type { NodeStorage } from '../../../io/storage/api.js';
-import { applyAll, logOf, readVoter, replaceVoter } from '../embedded/open-voter.js';
-import type { VoterData } from '../embedded/voter-records.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { NodeStorage } from '../../../io/storage/api.ts';
+import { applyAll, logOf, readVoter, replaceVoter } from '../embedded/open-voter.ts';
+import type { VoterData } from '../embedded/voter-records.ts';
 
 /**
  * A voter of a backup, or of the registry restored from it. `node` is `undefined` if the voter is missing from the

@@ -1,4 +1,4 @@
-export type { NodeRegistry, Voters } from '../node-registry.js';
+export type { NodeRegistry, Voters } from '../node-registry.ts';
 
 /**
  * A hint for errors about unreachable voters, because overloaded voters cannot be distinguished from ones that are

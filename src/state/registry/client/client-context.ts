@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import type { Logger } from '../../../base/logger.js';
-import type { RegistryBackend } from '../api/registry-backend.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { RegistryBackend } from '../api/registry-backend.ts';
 
 /** The dependencies that the parts of a `RegistryClient` share. */
 export interface ClientContext {

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { RegistryListing, RegistryWrite } from '../api/registry-backend.js';
-import type { Registry } from '../api.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { RegistryListing, RegistryWrite } from '../api/registry-backend.ts';
+import type { Registry } from '../api.ts';
 
 export interface CopyOptions {
   readonly clock: Clock;

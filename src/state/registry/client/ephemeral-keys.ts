@@ -1,6 +1,6 @@
-import type { RegistrySession } from '../api.js';
-import type { ClientContext } from './client-context.js';
-import { retryUntilAborted } from './retry-until-aborted.js';
+import type { RegistrySession } from '../api.ts';
+import type { ClientContext } from './client-context.ts';
+import { retryUntilAborted } from './retry-until-aborted.ts';
 
 const restoreConcurrency = 64;
 

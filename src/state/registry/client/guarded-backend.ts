@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { within } from '../../../base/time/waiting.js';
-import type { RegistryBackend, RegistryContext } from '../api/registry-backend.js';
-import { checkCommit, checkPath, checkRoot } from '../api/registry-checks.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { within } from '../../../base/time/waiting.ts';
+import type { RegistryBackend, RegistryContext } from '../api/registry-backend.ts';
+import { checkCommit, checkPath, checkRoot } from '../api/registry-checks.ts';
 
 /**
  * Wraps a back end to check the input of each call, give it a deadline, and refuse calls after `close`, so that no back

@@ -1,12 +1,12 @@
 import { Subscription } from 'rxjs/internal/Subscription';
-import { onAbort } from '../../../base/abort-listener.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { RegistryCondition } from '../api/registry-backend.js';
-import type { RegistryLock } from '../api.js';
-import type { ClientContext } from './client-context.js';
-import type { QueuePlace } from './queue-place.js';
-import { watchPath } from './watch-path.js';
+import { onAbort } from '../../../base/abort-listener.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RegistryCondition } from '../api/registry-backend.ts';
+import type { RegistryLock } from '../api.ts';
+import type { ClientContext } from './client-context.ts';
+import type { QueuePlace } from './queue-place.ts';
+import { watchPath } from './watch-path.ts';
 
 /** How long a lock is held before its key is watched. The watch detects that an operator has deleted the key. */
 const unwatchedMs = 250;

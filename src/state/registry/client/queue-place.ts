@@ -1,10 +1,10 @@
-import { onAbort, unlessAborted } from '../../../base/abort-listener.js';
-import { ClusterError, mayHaveRun } from '../../../base/errors.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { RegistryEntry, RegistryListing, RegistryWrite } from '../api/registry-backend.js';
-import type { RegistrySession } from '../api.js';
-import type { ClientContext } from './client-context.js';
-import { retryUntilAborted, retryMs } from './retry-until-aborted.js';
+import { onAbort, unlessAborted } from '../../../base/abort-listener.ts';
+import { ClusterError, mayHaveRun } from '../../../base/errors.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { RegistryEntry, RegistryListing, RegistryWrite } from '../api/registry-backend.ts';
+import type { RegistrySession } from '../api.ts';
+import type { ClientContext } from './client-context.ts';
+import { retryUntilAborted, retryMs } from './retry-until-aborted.ts';
 
 /**
  * One waiter's position in the queue of a lock, stored as an ephemeral key. The oldest key in the queue holds the lock,

@@ -1,8 +1,8 @@
 import { BehaviorSubject } from 'rxjs/internal/BehaviorSubject';
 import type { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { checkInteger, checkObject, checkOptionNames } from '../../../base/option-checks.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { checkInteger, checkObject, checkOptionNames } from '../../../base/option-checks.ts';
 import type {
   CommitResult,
   RegistryBackend,
@@ -11,7 +11,7 @@ import type {
   RegistryEntry,
   RegistryListing,
   RegistryWrite,
-} from '../api/registry-backend.js';
+} from '../api/registry-backend.ts';
 import type {
   DirectoryEntry,
   DirectoryEvent,
@@ -28,15 +28,15 @@ import type {
   RegistryState,
   RegistryWatchOptions,
   RegistryWriteOptions,
-} from '../api.js';
-import type { ClientContext } from './client-context.js';
-import { EphemeralKeys } from './ephemeral-keys.js';
-import { guardBackend } from './guarded-backend.js';
-import { UserLocks } from './user-locks.js';
-import { Locks } from './locks.js';
-import { type NodeMetadata, ServiceDirectory } from './service-directory.js';
-import { SessionManager } from './session-manager.js';
-import { watchPath } from './watch-path.js';
+} from '../api.ts';
+import type { ClientContext } from './client-context.ts';
+import { EphemeralKeys } from './ephemeral-keys.ts';
+import { guardBackend } from './guarded-backend.ts';
+import { UserLocks } from './user-locks.ts';
+import { Locks } from './locks.ts';
+import { type NodeMetadata, ServiceDirectory } from './service-directory.ts';
+import { SessionManager } from './session-manager.ts';
+import { watchPath } from './watch-path.ts';
 
 export interface RegistryClientOptions extends RegistryContext {
   readonly sessionMs: number;

@@ -1,7 +1,7 @@
-import { onAbort } from '../../../base/abort-listener.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { retry, type RetryPlan } from '../../../base/time/retry.js';
+import { onAbort } from '../../../base/abort-listener.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { retry, type RetryPlan } from '../../../base/time/retry.ts';
 
 /** Delay before a failed registry call is retried. */
 export const retryMs = 200;

@@ -1,13 +1,13 @@
 import type { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
 import { mergeMap } from 'rxjs/internal/operators/mergeMap';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { checkObject } from '../../../base/option-checks.js';
-import type { RegistryEntry } from '../api/registry-backend.js';
-import type { DirectoryEntry, DirectoryEvent, DirectoryFacts, DirectoryHandle, Registry } from '../api.js';
-import type { ClientContext } from './client-context.js';
-import { nameToPath } from '../api/registry-checks.js';
-import { applyEvent, type KeyDifference, watchPath } from './watch-path.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { checkObject } from '../../../base/option-checks.ts';
+import type { RegistryEntry } from '../api/registry-backend.ts';
+import type { DirectoryEntry, DirectoryEvent, DirectoryFacts, DirectoryHandle, Registry } from '../api.ts';
+import type { ClientContext } from './client-context.ts';
+import { nameToPath } from '../api/registry-checks.ts';
+import { applyEvent, type KeyDifference, watchPath } from './watch-path.ts';
 
 /** The fields of a directory entry that describe this node, and are the same for all of its services. */
 export type NodeMetadata = Omit<DirectoryEntry, 'service' | 'id' | 'facts'>;

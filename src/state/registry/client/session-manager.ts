@@ -1,12 +1,12 @@
-import { unlessAborted } from '../../../base/abort-listener.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError, markAsNotRun } from '../../../base/errors.js';
-import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { RegistrySession, RegistryState } from '../api.js';
-import type { ClientContext } from './client-context.js';
-import { TimedSession } from './timed-session.js';
-import { retryMs } from './retry-until-aborted.js';
+import { unlessAborted } from '../../../base/abort-listener.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, markAsNotRun } from '../../../base/errors.ts';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { RegistrySession, RegistryState } from '../api.ts';
+import type { ClientContext } from './client-context.ts';
+import { TimedSession } from './timed-session.ts';
+import { retryMs } from './retry-until-aborted.ts';
 
 export interface SessionManagerOptions {
   readonly sessionMs: number;

@@ -1,6 +1,6 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { RegistrySession } from '../api.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RegistrySession } from '../api.ts';
 
 /**
  * Fraction of the session timeout during which the client treats its session as valid. The rest is a safety margin for

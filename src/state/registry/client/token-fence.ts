@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../base/errors.js';
-import { checkInteger } from '../../../base/option-checks.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkInteger } from '../../../base/option-checks.ts';
 
 /**
  * Protects a resource from earlier holders of a lock: it remembers the highest fencing token and refuses lower ones.

@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { RegistryBackend, RegistryEntry } from '../api/registry-backend.js';
-import { nameToPath } from '../api/registry-checks.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RegistryBackend, RegistryEntry } from '../api/registry-backend.ts';
+import { nameToPath } from '../api/registry-checks.ts';
 
 /** Identifies a user's *place*, its entry in the queue of a lock, by the id of its session. */
 export interface LockHandle {

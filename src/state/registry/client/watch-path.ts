@@ -1,14 +1,14 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { onAbort } from '../../../base/abort-listener.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { isTransient } from '../../../base/failures.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.js';
-import type { RegistryEvent } from '../api.js';
-import type { ClientContext } from './client-context.js';
-import { retryMs } from './retry-until-aborted.js';
-import { checkRoot } from '../api/registry-checks.js';
+import { onAbort } from '../../../base/abort-listener.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.ts';
+import type { RegistryEvent } from '../api.ts';
+import type { ClientContext } from './client-context.ts';
+import { retryMs } from './retry-until-aborted.ts';
+import { checkRoot } from '../api/registry-checks.ts';
 
 /**
  * Implements `Registry.watch`. After a transient error it resumes from the last revision that it has seen. If that

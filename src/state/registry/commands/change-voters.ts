@@ -1,8 +1,8 @@
-import { addressToText, findAddress } from '../../../base/address.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { CommandRuntime } from '../../../host/commands/command.js';
-import { slowVotersHint } from '../api/voters.js';
-import type { VoterStatus } from '../machine/responses.js';
+import { addressToText, findAddress } from '../../../base/address.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { CommandRuntime } from '../../../host/commands/command.ts';
+import { slowVotersHint } from '../api/voters.ts';
+import type { VoterStatus } from '../machine/responses.ts';
 
 /**
  * Reads and changes the set of voters, the nodes that keep the embedded registry by Raft, either directly or through

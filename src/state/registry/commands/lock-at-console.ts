@@ -1,11 +1,11 @@
-import { unlessAborted } from '../../../base/abort-listener.js';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { NodeCommandRuntime } from '../../../host/commands/command.js';
-import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.js';
-import type { LockState, LockHandle } from '../client/user-locks.js';
-import { TimedSession } from '../client/timed-session.js';
-import type { CommandLock, LockSource } from './run-locked.js';
+import { unlessAborted } from '../../../base/abort-listener.ts';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { NodeCommandRuntime } from '../../../host/commands/command.ts';
+import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.ts';
+import type { LockState, LockHandle } from '../client/user-locks.ts';
+import { TimedSession } from '../client/timed-session.ts';
+import type { CommandLock, LockSource } from './run-locked.ts';
 
 /** Interval at which a waiting command polls whether it has acquired the lock. */
 const pollIntervalMs = 250;

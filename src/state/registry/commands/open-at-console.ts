@@ -1,11 +1,11 @@
-import type { NodeCommandRuntime } from '../../../host/commands/command.js';
-import type { MemberView } from '../../../host/commands/guest-node.js';
-import { eachPage, type Rows } from '../../../host/operations/paging.js';
-import type { Registry, RegistryEvent, RegistryReadOptions } from '../api.js';
-import type { RegistryEntry, RegistryListing } from '../api/registry-backend.js';
-import type { CopySource } from '../client/copy-registry.js';
-import type { VoterStatus } from '../machine/responses.js';
-import type { VoterAdmin } from './change-voters.js';
+import type { NodeCommandRuntime } from '../../../host/commands/command.ts';
+import type { MemberView } from '../../../host/commands/guest-node.ts';
+import { eachPage, type Rows } from '../../../host/operations/paging.ts';
+import type { Registry, RegistryEvent, RegistryReadOptions } from '../api.ts';
+import type { RegistryEntry, RegistryListing } from '../api/registry-backend.ts';
+import type { CopySource } from '../client/copy-registry.ts';
+import type { VoterStatus } from '../machine/responses.ts';
+import type { VoterAdmin } from './change-voters.ts';
 
 /** The registry operations that are also available through the console's HTTP API. */
 export interface RegistryBasics extends VoterAdmin {

@@ -1,25 +1,25 @@
-import { duration, fields, having } from '../../../config/kinds.js';
-import { onAbort } from '../../../base/abort-listener.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
+import { duration, fields, having } from '../../../config/kinds.ts';
+import { onAbort } from '../../../base/abort-listener.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
 import {
   defineGroup,
   defineNodeCommand,
   type GuestCommandRuntime,
   type NodeCommandRuntime,
   type CommandRuntime,
-} from '../../../host/commands/command.js';
-import { anyText, flag, toggle, nonNegativeInteger } from '../../../host/operations/inputs.js';
-import { type FeatureEntry } from '../../../host/operations/operation.js';
-import { NodeClock } from '../../../io/nodejs/node-clock.js';
-import type { Registry, RegistryEvent } from '../api.js';
-import type { RegistryEntry } from '../api/registry-backend.js';
-import { copyRegistry, type CopySource } from '../client/copy-registry.js';
-import type { Voters } from '../node-registry.js';
-import { changeVoters, showVoters } from './change-voters.js';
-import { lockAtConsole } from './lock-at-console.js';
-import { exportAtConsole, openAtConsole, type RegistryBasics, watchAtConsole } from './open-at-console.js';
-import { runLocked } from './run-locked.js';
-import { escapeControls } from '../../../base/log-text.js';
+} from '../../../host/commands/command.ts';
+import { anyText, flag, toggle, nonNegativeInteger } from '../../../host/operations/inputs.ts';
+import { type FeatureEntry } from '../../../host/operations/operation.ts';
+import { NodeClock } from '../../../io/nodejs/node-clock.ts';
+import type { Registry, RegistryEvent } from '../api.ts';
+import type { RegistryEntry } from '../api/registry-backend.ts';
+import { copyRegistry, type CopySource } from '../client/copy-registry.ts';
+import type { Voters } from '../node-registry.ts';
+import { changeVoters, showVoters } from './change-voters.ts';
+import { lockAtConsole } from './lock-at-console.ts';
+import { exportAtConsole, openAtConsole, type RegistryBasics, watchAtConsole } from './open-at-console.ts';
+import { runLocked } from './run-locked.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 
 /** Where to find a registry: the address of a node that knows its voters, or a config file for an external store. */
 export type RegistryLocation = { readonly address: string } | { readonly file: string };

@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
-import { onAbort } from '../../../base/abort-listener.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { RegistryLock } from '../api.js';
-import { CommandFailure } from '../../../host/commands/exit-code.js';
-import type { Terminal } from '../../../host/commands/terminal.js';
+import { onAbort } from '../../../base/abort-listener.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { RegistryLock } from '../api.ts';
+import { CommandFailure } from '../../../host/commands/exit-code.ts';
+import type { Terminal } from '../../../host/commands/terminal.ts';
 
 interface LockInput {
   readonly name: string;

@@ -1,7 +1,7 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { fetchStatus } from './fetch-status.js';
-import type { VoterDeps } from './voter-deps.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { fetchStatus } from './fetch-status.ts';
+import type { VoterDeps } from './voter-deps.ts';
 
 /**
  * Only dials that begin this soon after startup delay the node's readiness. A later dial would mark a node as not ready

@@ -1,12 +1,12 @@
-import { ByteWriter } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import { type ClusterError, withoutCode } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { type VoterResponse, writeResponse } from '../machine/responses.js';
-import type { KeyStore } from '../machine/key-store.js';
-import type { Query } from '../machine/requests.js';
-import type { RegistryListing } from '../api/registry-backend.js';
-import type { Channel } from './channel.js';
+import { ByteWriter } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { type ClusterError, withoutCode } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { type VoterResponse, writeResponse } from '../machine/responses.ts';
+import type { KeyStore } from '../machine/key-store.ts';
+import type { Query } from '../machine/requests.ts';
+import type { RegistryListing } from '../api/registry-backend.ts';
+import type { Channel } from './channel.ts';
 
 /** Size at which buffered responses are sent without waiting for the end of the turn. */
 const flushBytes = 0x4_0000;

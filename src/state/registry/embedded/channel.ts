@@ -1,5 +1,5 @@
-import type { Clock } from '../../../base/clock.js';
-import type { ClusterError } from '../../../base/errors.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { ClusterError } from '../../../base/errors.ts';
 
 /**
  * A message-oriented connection to a node of the embedded registry, from a client or from another voter. Messages

@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Result } from '../machine/responses.js';
-import { sessionId } from '../machine/replicated-state.js';
-import type { Query } from '../machine/requests.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Result } from '../machine/responses.ts';
+import { sessionId } from '../machine/replicated-state.ts';
+import type { Query } from '../machine/requests.ts';
 import type {
   ChangeFollower,
   CommitResult,
@@ -10,8 +10,8 @@ import type {
   RegistryCommit,
   RegistryEntry,
   RegistryListing,
-} from '../api/registry-backend.js';
-import { VoterCalls, type VoterCallsDeps } from './voter-calls.js';
+} from '../api/registry-backend.ts';
+import { VoterCalls, type VoterCallsDeps } from './voter-calls.ts';
 
 /** Implements `RegistryBackend` with calls to the *voters*, the nodes that keep the embedded registry by Raft. */
 export class EmbeddedBackend implements RegistryBackend {

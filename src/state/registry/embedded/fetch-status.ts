@@ -1,8 +1,8 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { decodeResponses, type VoterStatus } from '../machine/responses.js';
-import { encodeQueries } from '../machine/requests.js';
-import type { DialChannel } from './channel.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { decodeResponses, type VoterStatus } from '../machine/responses.ts';
+import { encodeQueries } from '../machine/requests.ts';
+import type { DialChannel } from './channel.ts';
 
 const responseTimeoutMs = 3000;
 const redialMs = 100;

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import { type VoterResponse, decodeResponses, type VoterStatus } from '../machine/responses.js';
-import { encodeQueries } from '../machine/requests.js';
-import type { Channel, DialChannel } from './channel.js';
+import type { Clock } from '../../../base/clock.ts';
+import { type VoterResponse, decodeResponses, type VoterStatus } from '../machine/responses.ts';
+import { encodeQueries } from '../machine/requests.ts';
+import type { Channel, DialChannel } from './channel.ts';
 
 export interface FinderDeps {
   readonly clock: Clock;

@@ -1,11 +1,11 @@
-import { admit, isNearlyFull, nearlyFullPercent } from '../machine/admission.js';
-import type { RaftMachine } from '../machine/raft/raft-machine.js';
-import { type Outcome, type ReplicatedState, stateLimits } from '../machine/replicated-state.js';
-import { type Command, type CommandBatch, encodeCommands, type Query } from '../machine/requests.js';
-import { SessionDeadlines } from '../machine/session-deadlines.js';
-import type { Caller } from './caller.js';
-import { VoterChanges } from './voter-changes.js';
-import type { VoterDeps } from './voter-deps.js';
+import { admit, isNearlyFull, nearlyFullPercent } from '../machine/admission.ts';
+import type { RaftMachine } from '../machine/raft/raft-machine.ts';
+import { type Outcome, type ReplicatedState, stateLimits } from '../machine/replicated-state.ts';
+import { type Command, type CommandBatch, encodeCommands, type Query } from '../machine/requests.ts';
+import { SessionDeadlines } from '../machine/session-deadlines.ts';
+import type { Caller } from './caller.ts';
+import { VoterChanges } from './voter-changes.ts';
+import type { VoterDeps } from './voter-deps.ts';
 
 /**
  * The errors for commands that the registry rejects. `forgotten`: a retried write is so old that its deduplication

@@ -1,9 +1,9 @@
-import { ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { PayloadView } from '../../../base/payload-view.js';
-import type { IncomingStream, Link, Stream, StreamSink } from '../../../cluster/link/api.js';
-import type { AcceptChannel, Channel, ChannelListener, DialChannel } from './channel.js';
+import { ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { PayloadView } from '../../../base/payload-view.ts';
+import type { IncomingStream, Link, Stream, StreamSink } from '../../../cluster/link/api.ts';
+import type { AcceptChannel, Channel, ChannelListener, DialChannel } from './channel.ts';
 
 const chunkBytes = 0x10_0000;
 /** Metadata that marks each chunk of a message except the last. */

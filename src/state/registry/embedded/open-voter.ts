@@ -6,19 +6,19 @@
  * position (`end`) that the log must reach, so that a truncated or deleted log is noticed. An `end` of 0 means that the
  * node has never been a voter.
  */
-import { ClusterError, readField, withoutCode } from '../../../base/errors.js';
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import { RaftLog } from '../machine/raft/raft-log.js';
-import { KeyStore } from '../machine/key-store.js';
-import { ReplicatedState } from '../machine/replicated-state.js';
-import { decodeCommands } from '../machine/requests.js';
-import type { Log } from '../../../io/storage/log.js';
-import type { NodeStorage } from '../../../io/storage/api.js';
-import type { VoterDeps } from './voter-deps.js';
-import { LogDisk, type LogMark, noDisk, readMark, soleVoterKey, type VoterDisk } from './voter-disk.js';
-import { type VoterData, VoterReplay } from './voter-records.js';
-import { findAddress } from '../../../base/address.js';
-import { findIp } from '../../../base/ip-range.js';
+import { ClusterError, readField, withoutCode } from '../../../base/errors.ts';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
+import { RaftLog } from '../machine/raft/raft-log.ts';
+import { KeyStore } from '../machine/key-store.ts';
+import { ReplicatedState } from '../machine/replicated-state.ts';
+import { decodeCommands } from '../machine/requests.ts';
+import type { Log } from '../../../io/storage/log.ts';
+import type { NodeStorage } from '../../../io/storage/api.ts';
+import type { VoterDeps } from './voter-deps.ts';
+import { LogDisk, type LogMark, noDisk, readMark, soleVoterKey, type VoterDisk } from './voter-disk.ts';
+import { type VoterData, VoterReplay } from './voter-records.ts';
+import { findAddress } from '../../../base/address.ts';
+import { findIp } from '../../../base/ip-range.ts';
 
 export interface OpenedVoter {
   readonly data: VoterData;

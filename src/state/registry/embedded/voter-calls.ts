@@ -1,13 +1,13 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
-import type { VoterResponse, Result } from '../machine/responses.js';
-import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.js';
-import type { ChangeFollower } from '../api/registry-backend.js';
-import { slowVotersHint } from '../api/voters.js';
-import type { Channel } from './channel.js';
-import { type FinderDeps, LeaderFinder } from './leader-finder.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.ts';
+import type { VoterResponse, Result } from '../machine/responses.ts';
+import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.ts';
+import type { ChangeFollower } from '../api/registry-backend.ts';
+import { slowVotersHint } from '../api/voters.ts';
+import type { Channel } from './channel.ts';
+import { type FinderDeps, LeaderFinder } from './leader-finder.ts';
 
 export interface VoterCallsDeps extends FinderDeps {
   /** Random id of this client. It is never reused. */

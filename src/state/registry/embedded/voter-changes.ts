@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../base/errors.js';
-import { type Voter, votersMax } from '../machine/raft/raft-entry.js';
-import type { RaftMachine } from '../machine/raft/raft-machine.js';
-import type { Query } from '../machine/requests.js';
-import { fetchStatus } from './fetch-status.js';
-import type { Caller } from './caller.js';
-import type { VoterDeps } from './voter-deps.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { type Voter, votersMax } from '../machine/raft/raft-entry.ts';
+import type { RaftMachine } from '../machine/raft/raft-machine.ts';
+import type { Query } from '../machine/requests.ts';
+import { fetchStatus } from './fetch-status.ts';
+import type { Caller } from './caller.ts';
+import type { VoterDeps } from './voter-deps.ts';
 
 /** A voter that has not responded for this long counts as down. */
 const silentMs = 1000;

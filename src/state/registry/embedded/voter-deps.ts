@@ -1,9 +1,9 @@
-import type { Clock } from '../../../base/clock.js';
-import type { Logger } from '../../../base/logger.js';
-import type { Random } from '../../../base/random.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import type { NodeStorage } from '../../../io/storage/api.js';
-import type { DialChannel } from './channel.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { Random } from '../../../base/random.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import type { NodeStorage } from '../../../io/storage/api.ts';
+import type { DialChannel } from './channel.ts';
 
 /**
  * The dependencies that the node provides to all classes of its voter. A voter is a node's share in the embedded

@@ -4,12 +4,12 @@
  * makes all earlier records obsolete. A *mark* outside the log notes the log's length, so that a lost tail is detected
  * at the next start.
  */
-import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import { LogScrubber, type LogScrubberDeps } from '../../../io/storage/log-scrubber.js';
-import type { Log, LogRecord } from '../../../io/storage/log.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
-import { checkpointRecords, type VoterData } from './voter-records.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { LogScrubber, type LogScrubberDeps } from '../../../io/storage/log-scrubber.ts';
+import type { Log, LogRecord } from '../../../io/storage/log.ts';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import { checkpointRecords, type VoterData } from './voter-records.ts';
 
 type VoterCheckParts = Pick<LogScrubberDeps, 'clock' | 'logger' | 'rewrite'>;
 

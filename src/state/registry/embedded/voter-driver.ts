@@ -1,25 +1,25 @@
-import { must } from '../../../base/assert.js';
-import { after, type CancelTimer, type MonotonicMs } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { Concern } from '../../../host/node-health.js';
-import type { LogScrubber } from '../../../io/storage/log-scrubber.js';
-import { defaultRaftRules, type RaftEffects } from '../machine/raft/raft-effects.js';
-import { type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
-import { RaftMachine } from '../machine/raft/raft-machine.js';
-import type { VoterStatus } from '../machine/responses.js';
-import { ReplicatedState } from '../machine/replicated-state.js';
-import { type CommandBatch, decodeCommands, type Query } from '../machine/requests.js';
-import type { Caller } from './caller.js';
-import type { Channel } from './channel.js';
-import { LeaderService } from './leader-service.js';
-import type { OpenedVoter } from './open-voter.js';
-import { findVoterWarnings } from './voter-warnings.js';
-import type { VoterDeps } from './voter-deps.js';
-import type { VoterDisk } from './voter-disk.js';
-import { decodePeerMessage, VoterPeers } from './voter-peers.js';
-import { commitRecord, entryRecord, type VoterData, voteRecord } from './voter-records.js';
+import { must } from '../../../base/assert.ts';
+import { after, type CancelTimer, type MonotonicMs } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { atGrid, nextOnGrid } from '../../../base/time/grid.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { Concern } from '../../../host/node-health.ts';
+import type { LogScrubber } from '../../../io/storage/log-scrubber.ts';
+import { defaultRaftRules, type RaftEffects } from '../machine/raft/raft-effects.ts';
+import { type Voter, votersToBytes } from '../machine/raft/raft-entry.ts';
+import { RaftMachine } from '../machine/raft/raft-machine.ts';
+import type { VoterStatus } from '../machine/responses.ts';
+import { ReplicatedState } from '../machine/replicated-state.ts';
+import { type CommandBatch, decodeCommands, type Query } from '../machine/requests.ts';
+import type { Caller } from './caller.ts';
+import type { Channel } from './channel.ts';
+import { LeaderService } from './leader-service.ts';
+import type { OpenedVoter } from './open-voter.ts';
+import { findVoterWarnings } from './voter-warnings.ts';
+import type { VoterDeps } from './voter-deps.ts';
+import type { VoterDisk } from './voter-disk.ts';
+import { decodePeerMessage, VoterPeers } from './voter-peers.ts';
+import { commitRecord, entryRecord, type VoterData, voteRecord } from './voter-records.ts';
 
 /**
  * Minimum interval between two writes of the commit index and the *mark*, a record of the log's length by which a

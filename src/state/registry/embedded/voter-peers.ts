@@ -1,13 +1,13 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 import {
   decodeRaftMessage,
   encodeRaftMessage,
   type RaftEnvelope,
   voterIdBytesMax,
-} from '../machine/raft/raft-message.js';
-import { messageKinds } from '../machine/requests.js';
-import type { Channel } from './channel.js';
-import type { VoterDeps } from './voter-deps.js';
+} from '../machine/raft/raft-message.ts';
+import { messageKinds } from '../machine/requests.ts';
+import type { Channel } from './channel.ts';
+import type { VoterDeps } from './voter-deps.ts';
 
 /** A Raft message, with the id of the registry (`group`) that it belongs to. */
 export interface PeerMessage {

@@ -3,13 +3,13 @@
  * whose `topic` is the record type. A checkpoint (`begin`, any number of `part`, `end`) holds the whole state, and
  * `vote`, `entry` and `commit` records change it. At startup, `VoterReplay` rebuilds the state from them.
  */
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { RaftSnapshot, StoredVote } from '../machine/raft/raft-effects.js';
-import { type RaftEntry, readEntry, readVoters, writeEntry, writeVoters } from '../machine/raft/raft-entry.js';
-import { voterIdBytesMax } from '../machine/raft/raft-message.js';
-import { readList, writeList } from '../machine/key-format.js';
-import type { LogRecord } from '../../../io/storage/log.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RaftSnapshot, StoredVote } from '../machine/raft/raft-effects.ts';
+import { type RaftEntry, readEntry, readVoters, writeEntry, writeVoters } from '../machine/raft/raft-entry.ts';
+import { voterIdBytesMax } from '../machine/raft/raft-message.ts';
+import { readList, writeList } from '../machine/key-format.ts';
+import type { LogRecord } from '../../../io/storage/log.ts';
 
 /** The persistent state of a voter. */
 export interface VoterData {

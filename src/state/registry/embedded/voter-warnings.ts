@@ -2,11 +2,11 @@
  * The warnings about the embedded registry that `scalebus status` shows to the operator. Voters are the nodes that keep
  * the registry by Raft, and it works only while a majority of them respond.
  */
-import type { Concern, HealthFinding } from '../../../host/node-health.js';
-import { nearlyFullPercent } from '../machine/admission.js';
-import type { Voter } from '../machine/raft/raft-entry.js';
-import { stateLimits } from '../machine/replicated-state.js';
-import type { Reachability } from './voter-peers.js';
+import type { Concern, HealthFinding } from '../../../host/node-health.ts';
+import { nearlyFullPercent } from '../machine/admission.ts';
+import type { Voter } from '../machine/raft/raft-entry.ts';
+import { stateLimits } from '../machine/replicated-state.ts';
+import type { Reachability } from './voter-peers.ts';
 
 function describeUndialable(address: string): Omit<Concern, 'subject'> {
   const isIpAddress = /^(?:\[|[\d.]+:)/.test(address);

@@ -3,14 +3,14 @@
  * application. It translates Spring's property names and `${NAME:default}` placeholders. A *store* is the system that
  * holds the registry, and has a nested block of its own in the file.
  */
-import { isRecord } from '../../../config/field-errors.js';
-import type { Variables } from '../../../config/field.js';
-import { read } from '../../../config/read.js';
-import { findSpelling, simplify } from '../../../config/similar-names.js';
-import { parseYaml } from '../../../config/yaml.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { registryFields, type RegistryOptions } from '../options.js';
-import { withoutOtherStores } from '../store-options.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import type { Variables } from '../../../config/field.ts';
+import { read } from '../../../config/read.ts';
+import { findSpelling, simplify } from '../../../config/similar-names.ts';
+import { parseYaml } from '../../../config/yaml.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { registryFields, type RegistryOptions } from '../options.ts';
+import { withoutOtherStores } from '../store-options.ts';
 
 type Fields = Record<string, unknown>;
 

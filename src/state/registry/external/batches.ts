@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { RegistryContext } from '../api/registry-backend.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RegistryContext } from '../api/registry-backend.ts';
 
 interface QueuedItem<Item, Result> {
   readonly item: Item;

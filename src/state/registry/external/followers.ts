@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import type { Revision } from '../machine/commit-plan.js';
-import { isWithin } from '../machine/key-tree.js';
-import type { ChangeFollower } from '../api/registry-backend.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { Revision } from '../machine/commit-plan.ts';
+import { isWithin } from '../machine/key-tree.ts';
+import type { ChangeFollower } from '../api/registry-backend.ts';
 
 /** One page of a store's change history. */
 export interface HistoryPage {

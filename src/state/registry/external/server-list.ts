@@ -1,8 +1,8 @@
-import { type Address, addressToText, findAddress } from '../../../base/address.js';
-import { must } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { ClientTls } from '../../../io/tls/tls-options.js';
-import type { ServerListOptions } from '../store-options.js';
+import { type Address, addressToText, findAddress } from '../../../base/address.ts';
+import { must } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { ClientTls } from '../../../io/tls/tls-options.ts';
+import type { ServerListOptions } from '../store-options.ts';
 
 /**
  * The addresses of the etcd or ZooKeeper servers that hold the registry. The current one is used until it fails, and

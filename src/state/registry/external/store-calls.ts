@@ -1,8 +1,8 @@
 /** Helpers for the backends that keep the registry in an external store: etcd, ZooKeeper or an SQL database. */
-import { after, type Clock } from '../../../base/clock.js';
-import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { within } from '../../../base/time/waiting.js';
-import type { RegistryCommit, RegistryContext } from '../api/registry-backend.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { within } from '../../../base/time/waiting.ts';
+import type { RegistryCommit, RegistryContext } from '../api/registry-backend.ts';
 
 /** The error for a call that certainly had no effect. */
 export function unavailable(store: string, cause: unknown): ClusterError {

@@ -5,9 +5,9 @@
  *
  * The decision is the leader's alone and travels in the log entry, so voters need not agree on these rules.
  */
-import type { RegistryCommit } from '../api/registry-backend.js';
-import type { KeyStore } from './key-store.js';
-import { stateLimits } from './replicated-state.js';
+import type { RegistryCommit } from '../api/registry-backend.ts';
+import type { KeyStore } from './key-store.ts';
+import { stateLimits } from './replicated-state.ts';
 
 /** The percentage of the size limit from which new runs of jobs are refused. */
 export const nearlyFullPercent = 80;

@@ -1,6 +1,6 @@
-import type { Unlisten } from '../../../base/listeners.js';
-import type { RegistryChange } from '../api/registry-backend.js';
-import { findParent, isWithin } from './key-tree.js';
+import type { Unlisten } from '../../../base/listeners.ts';
+import type { RegistryChange } from '../api/registry-backend.ts';
+import { findParent, isWithin } from './key-tree.ts';
 
 /** Receives the changes of one revision. */
 export type ChangeListener = (revision: number, changes: readonly RegistryChange[]) => void;

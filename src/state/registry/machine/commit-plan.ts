@@ -4,7 +4,7 @@
  * revision that a key must have, where 0 means that the key must not exist. A put can bind its key to a session, which
  * must still be open.
  */
-import type { CommitResult, RegistryChange, RegistryCommit, RegistryEntry } from '../api/registry-backend.js';
+import type { CommitResult, RegistryChange, RegistryCommit, RegistryEntry } from '../api/registry-backend.ts';
 
 /** The changes of one commit. */
 export interface Revision {

@@ -2,8 +2,8 @@
  * The binary encoding of the registry's entries, changes and commits. The embedded registry uses it in its messages,
  * its Raft log and its snapshots.
  */
-import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { RegistryChange, RegistryCommit, RegistryEntry, RegistryWrite } from '../api/registry-backend.js';
+import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { RegistryChange, RegistryCommit, RegistryEntry, RegistryWrite } from '../api/registry-backend.ts';
 
 /** Maximum length of a path, an id or an address. */
 export const nameBytesMax = 1024;

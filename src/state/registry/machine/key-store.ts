@@ -1,7 +1,7 @@
-import { utf8Length } from '../../../base/text.js';
-import type { RegistryChange, RegistryCommit, RegistryEntry, RegistryListing } from '../api/registry-backend.js';
-import { ChangeFeed } from './change-feed.js';
-import { KeyTree } from './key-tree.js';
+import { utf8Length } from '../../../base/text.ts';
+import type { RegistryChange, RegistryCommit, RegistryEntry, RegistryListing } from '../api/registry-backend.ts';
+import { ChangeFeed } from './change-feed.ts';
+import { KeyTree } from './key-tree.ts';
 
 /** Everything in a `KeyStore`, except its history. */
 export interface KeyStoreContent extends RegistryListing {

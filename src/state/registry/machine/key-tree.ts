@@ -1,4 +1,4 @@
-import type { RegistryEntry } from '../api/registry-backend.js';
+import type { RegistryEntry } from '../api/registry-backend.ts';
 
 /** Returns the parent of a path, or `undefined` for `/`. */
 export function findParent(path: string): string | undefined {

@@ -1,9 +1,9 @@
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { RegistryCommit } from '../api/registry-backend.js';
-import { nameBytesMax, readKey, readList, writeKey, writeList } from './key-format.js';
-import { KeyStore } from './key-store.js';
-import type { Command, CommandBatch } from './requests.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { RegistryCommit } from '../api/registry-backend.ts';
+import { nameBytesMax, readKey, readList, writeKey, writeList } from './key-format.ts';
+import { KeyStore } from './key-store.ts';
+import type { Command, CommandBatch } from './requests.ts';
 
 /**
  * The outcome of a command. A number is the revision of a commit, 0 for a commit whose condition failed or whose

@@ -2,9 +2,9 @@
  * The requests that a node, as a client of the embedded registry, sends to the voters (the nodes that run Raft), and
  * their binary encoding. Commands change the state, and queries do not go through the Raft log.
  */
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { RegistryCommit } from '../api/registry-backend.js';
-import { nameBytesMax, readCommit, readOptional, writeCommit, writeOptional } from './key-format.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { RegistryCommit } from '../api/registry-backend.ts';
+import { nameBytesMax, readCommit, readOptional, writeCommit, writeOptional } from './key-format.ts';
 
 /** The first byte of a message. A future format must use new numbers. */
 export const messageKinds = { raft: 1, commands: 2, queries: 3, answers: 4 } as const;

@@ -2,11 +2,11 @@
  * The responses that the voters of the embedded registry (the nodes that run Raft) send to their clients, and their
  * binary encoding. The `id` of a response is that of its request. A watch gets any number of `changes` responses.
  */
-import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
-import { type ErrorCode, isErrorCode } from '../../../base/errors.js';
-import type { RegistryChange, RegistryListing } from '../api/registry-backend.js';
-import { nameBytesMax, readChange, readKey, readList, writeChange, writeKey, writeList } from './key-format.js';
-import { messageKinds } from './requests.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
+import { type ErrorCode, isErrorCode } from '../../../base/errors.ts';
+import type { RegistryChange, RegistryListing } from '../api/registry-backend.ts';
+import { nameBytesMax, readChange, readKey, readList, writeChange, writeKey, writeList } from './key-format.ts';
+import { messageKinds } from './requests.ts';
 
 const roles = ['client', 'standby', 'candidate', 'follower', 'leader'] as const;
 

@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../../base/clock.js';
-import type { KeyStore } from './key-store.js';
+import type { MonotonicMs } from '../../../base/clock.ts';
+import type { KeyStore } from './key-store.ts';
 
 /** A longer interval between two checks means that the leader's process was stalled. */
 const stallMs = 1000;

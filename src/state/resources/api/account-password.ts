@@ -1,9 +1,9 @@
-import type { HostNode } from '../../../host/host-node.js';
-import { hostOf } from '../../../host/host-of.js';
-import type { FindPasswordMark } from '../account-hashes.js';
-import type { ResourceCommit } from '../api.js';
-import { resources } from '../feature.js';
-import type { PasswordChange } from '../hash-passwords.js';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import type { FindPasswordMark } from '../account-hashes.ts';
+import type { ResourceCommit } from '../api.ts';
+import { resources } from '../feature.ts';
+import type { PasswordChange } from '../hash-passwords.ts';
 
 /**
  * Sets the password of an `account` resource, and changes nothing else. If the account has only a key, the password

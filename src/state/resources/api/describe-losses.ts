@@ -1,4 +1,4 @@
-import type { ResourceChange } from '../api.js';
+import type { ResourceChange } from '../api.ts';
 
 /** Describes the data that a change deletes, for the command line and the console. */
 export function describeLosses({ deletes = [], undoUntilMs, undoBy }: ResourceChange): readonly string[] {

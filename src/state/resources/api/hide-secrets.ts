@@ -4,12 +4,12 @@
  * (`Sliced`), so that a large document does not block the node.
  */
 import { isAlias, isMap, isScalar, isSeq, Lexer, type Scalar } from 'yaml';
-import type { Field, FieldPath } from '../../../config/field.js';
-import { secrecyAt } from '../../../config/secret-paths.js';
-import { simplify } from '../../../config/similar-names.js';
-import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
-import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import { kindOf, sourceOf, type StoredResource } from '../stored-resource.js';
+import type { Field, FieldPath } from '../../../config/field.ts';
+import { secrecyAt } from '../../../config/secret-paths.ts';
+import { simplify } from '../../../config/similar-names.ts';
+import { parseYaml, type YamlDocument } from '../../../config/yaml.ts';
+import { countSteps, type Sliced } from '../../../base/time/slices.ts';
+import { kindOf, sourceOf, type StoredResource } from '../stored-resource.ts';
 
 /** The placeholder that is shown instead of a secret. If it is passed back to `apply`, the stored value is retained. */
 export const hiddenPlaceholder = '!hidden secret';

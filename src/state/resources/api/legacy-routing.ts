@@ -9,10 +9,10 @@
  * - Grace periods, in which data that a commit discards stays on disk for a rollback. Dry runs and purges came with
  *   them. Releases up to 0.2.0 have none of the three.
  */
-import type { ServiceInstance } from '../../../cluster/rpc/api.js';
-import { ClusterError } from '../../../base/errors.js';
-import { byMethod, byTag, findCapable, findMissingCapability } from '../../../host/capabilities.js';
-import type { ResourceSource } from '../api.js';
+import type { ServiceInstance } from '../../../cluster/rpc/api.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { byMethod, byTag, findCapable, findMissingCapability } from '../../../host/capabilities.ts';
+import type { ResourceSource } from '../api.ts';
 
 /** Tag of a service instance that resolves variables in secrets. */
 export const variablesTag = 'reads-variables';
@@ -73,7 +73,7 @@ export async function findNodesForVariables(
   const all = await instances();
   const capable = findCapable(all, byTag(variablesTag));
   if (capable.length === all.length) return undefined;
-  const secret = await (await import('./legacy-secrets.js')).findVariableSecret(sources);
+  const secret = await (await import('./legacy-secrets.ts')).findVariableSecret(sources);
   if (secret === undefined) return undefined;
   if (capable.length > 0) return capable;
   const advice = 'upgrade the nodes first, or give the secret by !file';

@@ -1,12 +1,12 @@
 /** Compatibility with nodes up to release 23bcc59, which do not resolve variables in secrets. */
-import { isRecord } from '../../../config/field-errors.js';
-import { isPlainSecret } from '../../../config/secret-text.js';
-import { simplify } from '../../../config/similar-names.js';
-import { findYamlLimits } from '../../../config/yaml-limits.js';
-import type { ResourceSource } from '../api.js';
-import { readSources } from '../read-sources.js';
-import { kindOf } from '../stored-resource.js';
-import { openDocument } from './open-document.js';
+import { isRecord } from '../../../config/field-errors.ts';
+import { isPlainSecret } from '../../../config/secret-text.ts';
+import { simplify } from '../../../config/similar-names.ts';
+import { findYamlLimits } from '../../../config/yaml-limits.ts';
+import type { ResourceSource } from '../api.ts';
+import { readSources } from '../read-sources.ts';
+import { kindOf } from '../stored-resource.ts';
+import { openDocument } from './open-document.ts';
 
 /**
  * The fields that older nodes take as literal secrets, by kind. The list describes those releases, so it never grows.

@@ -3,15 +3,15 @@
  * receives. Also maps the errors of a kind back to a line and column of that YAML, for the user who applied it.
  */
 import { isCollection, isPair, isScalar } from 'yaml';
-import { must } from '../../../base/assert.js';
-import { base64ToBytes } from '../../../base/base64.js';
-import { errorText, readField, withoutCode } from '../../../base/errors.js';
-import { finishNow, type Sliced } from '../../../base/time/slices.js';
-import { decodeTextFile } from '../../../config/text-file.js';
-import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
-import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.js';
-import type { ResourceFault } from '../api.js';
-import { sourceOf, type StoredResource, tenantOf } from '../stored-resource.js';
+import { must } from '../../../base/assert.ts';
+import { base64ToBytes } from '../../../base/base64.ts';
+import { errorText, readField, withoutCode } from '../../../base/errors.ts';
+import { finishNow, type Sliced } from '../../../base/time/slices.ts';
+import { decodeTextFile } from '../../../config/text-file.ts';
+import { parseYaml, type YamlDocument } from '../../../config/yaml.ts';
+import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.ts';
+import type { ResourceFault } from '../api.ts';
+import { sourceOf, type StoredResource, tenantOf } from '../stored-resource.ts';
 
 /** An error whose line number counts from the beginning of its document. */
 export type DocumentError = Omit<ResourceFault, 'file'>;

@@ -9,24 +9,24 @@
  * A command either calls the service directly, with the cluster key, or logs in at a node's web console, which relays
  * the call for that user.
  */
-import { call } from '../../../cluster/rpc/contract.js';
-import { isRecord } from '../../../config/field-errors.js';
-import { map, text } from '../../../config/kinds.js';
-import { readField } from '../../../base/errors.js';
-import { callWire } from '../../../host/operations/call-nodes.js';
-import { optional } from '../../../host/operations/inputs.js';
-import type { Requester, OperationRequest } from '../../../host/operations/operation-request.js';
-import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } from '../../../host/operations/wire.js';
-import type { ConnectionTest } from '../../../host/resource-kind.js';
-import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.js';
-import { noRegistryMessage } from '../node-resources.js';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { isRecord } from '../../../config/field-errors.ts';
+import { map, text } from '../../../config/kinds.ts';
+import { readField } from '../../../base/errors.ts';
+import { callWire } from '../../../host/operations/call-nodes.ts';
+import { optional } from '../../../host/operations/inputs.ts';
+import type { Requester, OperationRequest } from '../../../host/operations/operation-request.ts';
+import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } from '../../../host/operations/wire.ts';
+import type { ConnectionTest } from '../../../host/resource-kind.ts';
+import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.ts';
+import { noRegistryMessage } from '../node-resources.ts';
 import {
   findNodesForApply,
   findNodesForVariables,
   findNodesForTest,
   type ListInstances,
   requireGracePeriodSupport,
-} from './legacy-routing.js';
+} from './legacy-routing.ts';
 
 /**
  * The service on each node that runs resources. Callers wait briefly for it, because a node that has just started is

@@ -4,10 +4,10 @@
  * if it has the same code key.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { readAnySpelling } from '../../../config/similar-names.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { textToBytes } from '../../../base/text.js';
-import type { ResourceDocument } from '../../../host/resource-kind.js';
+import { readAnySpelling } from '../../../config/similar-names.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { textToBytes } from '../../../base/text.ts';
+import type { ResourceDocument } from '../../../host/resource-kind.ts';
 
 /** Returns the signature that proves that a holder of the code key sent this file. */
 export function signCode(base64: string, codeKey: string): string {

@@ -1,13 +1,13 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { optionError } from '../../../base/option-checks.js';
-import { decodeTextFile } from '../../../config/text-file.js';
-import { parseYaml } from '../../../config/yaml.js';
-import { combineErrors } from '../read-sources.js';
-import type { ResourceFile } from '../../../host/resource-kind.js';
-import type { ResourceSource } from '../api.js';
-import { signCode } from './resource-code.js';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { decodeTextFile } from '../../../config/text-file.ts';
+import { parseYaml } from '../../../config/yaml.ts';
+import { combineErrors } from '../read-sources.ts';
+import type { ResourceFile } from '../../../host/resource-kind.ts';
+import type { ResourceSource } from '../api.ts';
+import { signCode } from './resource-code.ts';
 
 const fileBytesMax = 16_777_216;
 

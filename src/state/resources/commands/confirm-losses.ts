@@ -1,8 +1,8 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import type { CommitOptions, ResourceCommit } from '../api.js';
-import { readCommitOptions } from '../api/resource-changes.js';
-import { changeToLines } from './resource-lines.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import type { CommitOptions, ResourceCommit } from '../api.ts';
+import { readCommitOptions } from '../api/resource-changes.ts';
+import { changeToLines } from './resource-lines.ts';
 
 /** Timeout of the prompt. A script may have inherited the terminal, and must not hang on it. */
 const promptTimeoutMs = 30_000;

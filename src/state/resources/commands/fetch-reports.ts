@@ -1,10 +1,10 @@
-import { errorText, readField, withoutCode } from '../../../base/errors.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { noticesWire, warningsWire } from '../../../host/health-wire.js';
-import { operationsContract } from '../../../host/operations-service/operations-contract.js';
-import { wiresOf } from '../../../host/operations/wire.js';
-import type { NodeReport } from '../api.js';
-import { status } from './show-commit.js';
+import { errorText, readField, withoutCode } from '../../../base/errors.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { noticesWire, warningsWire } from '../../../host/health-wire.ts';
+import { operationsContract } from '../../../host/operations-service/operations-contract.ts';
+import { wiresOf } from '../../../host/operations/wire.ts';
+import type { NodeReport } from '../api.ts';
+import { status } from './show-commit.ts';
 
 /**
  * Fetches the report of each node for `scalebus status`. Without a registry no node collects them, so the command calls

@@ -3,8 +3,8 @@
  * node, and most of their remedies do not help then. Warnings are recognized by their subjects, which nodes of earlier
  * releases send too.
  */
-import type { Concern } from '../../../host/node-health.js';
-import type { NodeReport } from '../api.js';
+import type { Concern } from '../../../host/node-health.ts';
+import type { NodeReport } from '../api.ts';
 
 /** A warning with all the nodes that report it. */
 export interface SharedWarning extends Concern {

@@ -1,7 +1,7 @@
 /** The terminal output of the resource commands: `apply`, `diff`, `get`, `history` and `status`. */
 import pc from 'picocolors';
-import { timeToText } from '../../../base/date-text.js';
-import { escapeControls } from '../../../base/log-text.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 import type {
   NodeReport,
   ResourceChange,
@@ -9,11 +9,11 @@ import type {
   ResourceDifference,
   ResourceInfo,
   ResourceRevision,
-} from '../api.js';
-import { type Concern, listNames, mergeWeakPoints } from '../../../host/node-health.js';
-import { mergeLags } from '../../../host/lag.js';
-import { describeLosses } from '../api/describe-losses.js';
-import type { Cause } from './fold-warnings.js';
+} from '../api.ts';
+import { type Concern, listNames, mergeWeakPoints } from '../../../host/node-health.ts';
+import { mergeLags } from '../../../host/lag.ts';
+import { describeLosses } from '../api/describe-losses.ts';
+import type { Cause } from './fold-warnings.ts';
 
 /** If more resources, warnings or lags than this have the same message, they share one line. */
 const repeatsMax = 3;

@@ -2,14 +2,14 @@
  * Prints the result of a command that changes resources, and the status report of each node. A report says which
  * revision (commit number) the node has applied, and whether its resources are ready.
  */
-import { call } from '../../../cluster/rpc/contract.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { GuestCommandRuntime, CommandRuntime } from '../../../host/commands/command.js';
-import { flag, toggle } from '../../../host/operations/inputs.js';
-import { defineWire, idempotent } from '../../../host/operations/wire.js';
-import type { NodeReport, ResourceCommit } from '../api.js';
-import { resourceService as service } from '../api/resource-changes.js';
-import { foldWarnings } from './fold-warnings.js';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { GuestCommandRuntime, CommandRuntime } from '../../../host/commands/command.ts';
+import { flag, toggle } from '../../../host/operations/inputs.ts';
+import { defineWire, idempotent } from '../../../host/operations/wire.ts';
+import type { NodeReport, ResourceCommit } from '../api.ts';
+import { resourceService as service } from '../api/resource-changes.ts';
+import { foldWarnings } from './fold-warnings.ts';
 import {
   causeToLines,
   commitToLines,
@@ -17,7 +17,7 @@ import {
   noticesToLines,
   reportToLines,
   weakPointsToLines,
-} from './resource-lines.js';
+} from './resource-lines.ts';
 
 /**
  * A request for a node's report. With a revision, the node responds once it has applied it, and omits the resources

@@ -3,16 +3,16 @@
  * leaves its data in place, whereas `scalebus tenant remove` erases it. So a deletion writes a *marker* key to the
  * registry. While the marker exists, `apply` refuses that name unless no data is left.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { listNames } from '../../../host/node-health.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import type { RegistryWrite } from '../../registry/api/registry-backend.js';
-import { registry } from '../../registry/feature.js';
-import type { ResourceChange } from '../api.js';
-import type { IsErased } from '../resource-log.js';
-import { kindOf, type ResourceSet, type StoredResource } from '../stored-resource.js';
-import { searchCluster } from './search-cluster.js';
-import { ownerOf } from './tenant-phases.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { listNames } from '../../../host/node-health.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { RegistryWrite } from '../../registry/api/registry-backend.ts';
+import { registry } from '../../registry/feature.ts';
+import type { ResourceChange } from '../api.ts';
+import type { IsErased } from '../resource-log.ts';
+import { kindOf, type ResourceSet, type StoredResource } from '../stored-resource.ts';
+import { searchCluster } from './search-cluster.ts';
+import { ownerOf } from './tenant-phases.ts';
 
 /** Registry path with a marker for each deleted tenant, until it is applied again, restored or removed. */
 const markersPath = '/scalebus/deleted-tenants';

@@ -1,17 +1,17 @@
-import { tenantTurnsOf, type WaitCause } from '../../../cluster/bus/tenant-turns.js';
-import { must } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import { type Concern, healthOf, listNames } from '../../../host/node-health.js';
-import { registry } from '../../registry/feature.js';
-import type { ResourceCommit } from '../api.js';
-import { resourceService } from '../api/resource-changes.js';
-import { readSources } from '../read-sources.js';
-import { kindOf, tenantOf } from '../stored-resource.js';
-import { tenantToMarker } from './deleted-tenants.js';
-import { searchCluster } from './search-cluster.js';
-import { checkName, createUnknownTenantError, ownerOf, refuseRemoving, withoutTenant } from './tenant-phases.js';
-import { type TenantDeps, TenantRemover } from './tenant-remover.js';
-import { findOlderNodes, type TenantReport, type TenantRow } from './tenant-wires.js';
+import { tenantTurnsOf, type WaitCause } from '../../../cluster/bus/tenant-turns.ts';
+import { must } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { type Concern, healthOf, listNames } from '../../../host/node-health.ts';
+import { registry } from '../../registry/feature.ts';
+import type { ResourceCommit } from '../api.ts';
+import { resourceService } from '../api/resource-changes.ts';
+import { readSources } from '../read-sources.ts';
+import { kindOf, tenantOf } from '../stored-resource.ts';
+import { tenantToMarker } from './deleted-tenants.ts';
+import { searchCluster } from './search-cluster.ts';
+import { checkName, createUnknownTenantError, ownerOf, refuseRemoving, withoutTenant } from './tenant-phases.ts';
+import { type TenantDeps, TenantRemover } from './tenant-remover.ts';
+import { findOlderNodes, type TenantReport, type TenantRow } from './tenant-wires.ts';
 
 /** Timeout of a search for a tenant's data. It is short, because an operator waits for the result. */
 const searchTimeoutMs = 5000;

@@ -3,19 +3,19 @@
  * the RPC method that does the work on a node, and `right` is the required permission. Operations with the permission
  * `members` are internal: the node that serves a report calls them to collect the figures of the other nodes.
  */
-import { fields } from '../../../config/kinds.js';
-import { sizeToText } from '../../../config/units.js';
-import { timeToText } from '../../../base/date-text.js';
-import { ClusterError } from '../../../base/errors.js';
-import { escapeControls } from '../../../base/log-text.js';
-import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import type { MissingNode } from '../../../host/operations/call-nodes.js';
-import { flag, optional, toggle, nonNegativeInteger } from '../../../host/operations/inputs.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import { notForTenants, unchanged } from '../../../host/operations/tenant-call.js';
-import type { QuotaUse } from '../../../host/tenant-part.js';
-import { type TenantRequest, tenantWires as wires, type UsageReport } from './tenant-wires.js';
-import { usageToCells } from './usage-days.js';
+import { fields } from '../../../config/kinds.ts';
+import { sizeToText } from '../../../config/units.ts';
+import { timeToText } from '../../../base/date-text.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { escapeControls } from '../../../base/log-text.ts';
+import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
+import type { MissingNode } from '../../../host/operations/call-nodes.ts';
+import { flag, optional, toggle, nonNegativeInteger } from '../../../host/operations/inputs.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import { notForTenants, unchanged } from '../../../host/operations/tenant-call.ts';
+import type { QuotaUse } from '../../../host/tenant-part.ts';
+import { type TenantRequest, tenantWires as wires, type UsageReport } from './tenant-wires.ts';
+import { usageToCells } from './usage-days.ts';
 
 const name = optional('the name of the tenant; the login of a tenant needs none');
 const from = flag('--from <DAY>', 'the first day in UTC, such as 2026-01-01; 30 days before the last one by default');

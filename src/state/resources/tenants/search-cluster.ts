@@ -3,13 +3,13 @@
  * node may still have such data on its disk, so each result also says why it may be incomplete. A node is *lost* once
  * an operator has given it up with `scalebus lose`.
  */
-import type { FeatureHost } from '../../../host/feature.js';
-import { callEachNode, type NodeResponses } from '../../../host/operations/call-nodes.js';
-import type { Wire, WireInput, WireOutput } from '../../../host/operations/wire.js';
-import { lostNodesPath } from '../../registry/api/lost-nodes.js';
-import { registry } from '../../registry/feature.js';
-import { resourceService } from '../api/resource-changes.js';
-import { findOlderNodes, type TenantQuery, tenantWires } from './tenant-wires.js';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { callEachNode, type NodeResponses } from '../../../host/operations/call-nodes.ts';
+import type { Wire, WireInput, WireOutput } from '../../../host/operations/wire.ts';
+import { lostNodesPath } from '../../registry/api/lost-nodes.ts';
+import { registry } from '../../registry/feature.ts';
+import { resourceService } from '../api/resource-changes.ts';
+import { findOlderNodes, type TenantQuery, tenantWires } from './tenant-wires.ts';
 
 /**
  * Registry path with one child key for each node that has a data directory and has seen a tenant. Unlike the

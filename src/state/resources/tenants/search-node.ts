@@ -1,6 +1,6 @@
-import { errorText, withoutCode } from '../../../base/errors.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { type RemoveItem, tenantParts, type TenantSearch } from '../../../host/tenant-part.js';
+import { errorText, withoutCode } from '../../../base/errors.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { type RemoveItem, tenantParts, type TenantSearch } from '../../../host/tenant-part.ts';
 
 /** The number of items of one type (`what`) that a node has found for one tenant. */
 export interface FoundCount {

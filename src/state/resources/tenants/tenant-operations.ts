@@ -3,13 +3,13 @@
  * `wire` describes the RPC method that does the work on a node, `right` is the required permission, and `audit` lists
  * the input fields that the audit log records.
  */
-import { fields } from '../../../config/kinds.js';
-import { readField } from '../../../base/errors.js';
-import { defineGroup, type GuestCommandRuntime } from '../../../host/commands/command.js';
-import { flag, required, toggle } from '../../../host/operations/inputs.js';
-import { defineOperation } from '../../../host/operations/operation.js';
-import { showCommit, waitFlag } from '../commands/show-commit.js';
-import { type TenantReport, tenantWires as wires } from './tenant-wires.js';
+import { fields } from '../../../config/kinds.ts';
+import { readField } from '../../../base/errors.ts';
+import { defineGroup, type GuestCommandRuntime } from '../../../host/commands/command.ts';
+import { flag, required, toggle } from '../../../host/operations/inputs.ts';
+import { defineOperation } from '../../../host/operations/operation.ts';
+import { showCommit, waitFlag } from '../commands/show-commit.ts';
+import { type TenantReport, tenantWires as wires } from './tenant-wires.ts';
 
 const name = required('the name of the tenant');
 const yes = flag('--yes', 'delete everything permanently; without this, nothing is changed', toggle);

@@ -2,11 +2,11 @@
  * Helpers for the lifecycle of tenants. The stored `tenant` resource has a `phase`, which is `suspended`, `removing`,
  * or undefined for an active tenant. Commands set the phase, and it is not part of the YAML.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { optionError } from '../../../base/option-checks.js';
-import { tenantName } from '../../../base/tenant-names.js';
-import type { ResourceChange } from '../api.js';
-import { kindOf, type ResourceSet, type StoredResource, tenantOf } from '../stored-resource.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import { tenantName } from '../../../base/tenant-names.ts';
+import type { ResourceChange } from '../api.ts';
+import { kindOf, type ResourceSet, type StoredResource, tenantOf } from '../stored-resource.ts';
 
 /** Returns the tenant that a resource defines or belongs to. */
 export function ownerOf(id: string): string | undefined {

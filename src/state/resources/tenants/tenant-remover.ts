@@ -1,21 +1,21 @@
-import { errorText, withoutCode } from '../../../base/errors.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
-import { retryWhile } from '../../../base/time/retry.js';
-import { nextTurn, waitFor } from '../../../base/time/waiting.js';
-import { type Concern, healthOf } from '../../../host/node-health.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { nodesOf } from '../../../host/operations/call-nodes.js';
-import { registry } from '../../registry/feature.js';
-import { resourceService } from '../api/resource-changes.js';
-import type { ResourceEditor } from '../resource-editor.js';
-import type { ResourceLog } from '../resource-log.js';
-import type { ResourceMirror } from '../resource-mirror.js';
-import type { ResourceRunner } from '../resource-runner.js';
-import { kindOf, tenantOf } from '../stored-resource.js';
-import { searchCluster, tenantNodesPath } from './search-cluster.js';
-import { type FoundItem, type NodeSearchResult, searchNode } from './search-node.js';
-import { ownerOf } from './tenant-phases.js';
-import { type TenantQuery, tenantWires } from './tenant-wires.js';
+import { errorText, withoutCode } from '../../../base/errors.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
+import { retryWhile } from '../../../base/time/retry.ts';
+import { nextTurn, waitFor } from '../../../base/time/waiting.ts';
+import { type Concern, healthOf } from '../../../host/node-health.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { nodesOf } from '../../../host/operations/call-nodes.ts';
+import { registry } from '../../registry/feature.ts';
+import { resourceService } from '../api/resource-changes.ts';
+import type { ResourceEditor } from '../resource-editor.ts';
+import type { ResourceLog } from '../resource-log.ts';
+import type { ResourceMirror } from '../resource-mirror.ts';
+import type { ResourceRunner } from '../resource-runner.ts';
+import { kindOf, tenantOf } from '../stored-resource.ts';
+import { searchCluster, tenantNodesPath } from './search-cluster.ts';
+import { type FoundItem, type NodeSearchResult, searchNode } from './search-node.ts';
+import { ownerOf } from './tenant-phases.ts';
+import { type TenantQuery, tenantWires } from './tenant-wires.ts';
 
 /**
  * Dependencies shared by the classes that manage the lifecycle of tenants. `mirror` is this node's replica of the

@@ -2,20 +2,20 @@
  * Builds the results of `scalebus tenant usage`, `quotas` and `audit`. Each node knows only its own figures. So a
  * `report…` function calls all nodes and merges their responses, and a `read…Here` function serves such a call.
  */
-import { quotaNames } from '../../../cluster/access/machine/quotas.js';
-import { toTenantPayer } from '../../../cluster/access/tenant.js';
-import { heldKinds, toQuotaName } from '../../../cluster/access/usage.js';
-import { textToTime } from '../../../base/date-text.js';
-import { ClusterError } from '../../../base/errors.js';
-import { checkInteger, optionError } from '../../../base/option-checks.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { usageOf } from '../../../host/node-usage.js';
-import type { MissingNode } from '../../../host/operations/call-nodes.js';
-import { countRows } from '../../../host/operations/paging.js';
-import { type QuotaUse, tenantQuotas } from '../../../host/tenant-part.js';
-import { callTenantNodes, handedOverValue, tenantNodesPath, type TenantResponses } from './search-cluster.js';
-import { registry } from '../../registry/feature.js';
-import { checkName, createUnknownTenantError } from './tenant-phases.js';
+import { quotaNames } from '../../../cluster/access/machine/quotas.ts';
+import { toTenantPayer } from '../../../cluster/access/tenant.ts';
+import { heldKinds, toQuotaName } from '../../../cluster/access/usage.ts';
+import { textToTime } from '../../../base/date-text.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkInteger, optionError } from '../../../base/option-checks.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { usageOf } from '../../../host/node-usage.ts';
+import type { MissingNode } from '../../../host/operations/call-nodes.ts';
+import { countRows } from '../../../host/operations/paging.ts';
+import { type QuotaUse, tenantQuotas } from '../../../host/tenant-part.ts';
+import { callTenantNodes, handedOverValue, tenantNodesPath, type TenantResponses } from './search-cluster.ts';
+import { registry } from '../../registry/feature.ts';
+import { checkName, createUnknownTenantError } from './tenant-phases.ts';
 import {
   type AuditReport,
   type AuditRequest,
@@ -23,9 +23,9 @@ import {
   tenantWires,
   type UsageReport,
   type UsageRequest,
-} from './tenant-wires.js';
-import { mergeRows, toDay, type UsageRow } from './usage-days.js';
-import { ledgerOf } from './usage-ledger.js';
+} from './tenant-wires.ts';
+import { mergeRows, toDay, type UsageRow } from './usage-days.ts';
+import { ledgerOf } from './usage-ledger.ts';
 
 /** Timeout of the calls to other nodes. It is short, because a user waits for the report. */
 const callTimeoutMs = 5000;

@@ -1,16 +1,16 @@
-import type { ServiceInstance } from '../../../cluster/rpc/api.js';
-import { call } from '../../../cluster/rpc/contract.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { AuditEntry } from '../../../host/audit-store.js';
-import { byMethod, findMissingCapability } from '../../../host/capabilities.js';
-import type { MissingNode } from '../../../host/operations/call-nodes.js';
-import type { Rows } from '../../../host/operations/paging.js';
-import type { QuotaUse } from '../../../host/tenant-part.js';
-import { defineWire, idempotent } from '../../../host/operations/wire.js';
-import type { ResourceCommit } from '../api.js';
-import { resourceService as service } from '../api/resource-changes.js';
-import type { NodeSearchResult } from './search-node.js';
-import type { UsageRow } from './usage-days.js';
+import type { ServiceInstance } from '../../../cluster/rpc/api.ts';
+import { call } from '../../../cluster/rpc/contract.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { AuditEntry } from '../../../host/audit-store.ts';
+import { byMethod, findMissingCapability } from '../../../host/capabilities.ts';
+import type { MissingNode } from '../../../host/operations/call-nodes.ts';
+import type { Rows } from '../../../host/operations/paging.ts';
+import type { QuotaUse } from '../../../host/tenant-part.ts';
+import { defineWire, idempotent } from '../../../host/operations/wire.ts';
+import type { ResourceCommit } from '../api.ts';
+import { resourceService as service } from '../api/resource-changes.ts';
+import type { NodeSearchResult } from './search-node.ts';
+import type { UsageRow } from './usage-days.ts';
 
 /**
  * A tenant and its state. `deleted`: it has no document, but data or a deletion marker remains. `absent`: nothing of it

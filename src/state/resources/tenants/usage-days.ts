@@ -2,8 +2,8 @@
  * The daily usage of tenants, which `scalebus tenant usage` shows, for example for billing. Each node counts its own
  * rows, and a report merges those of all nodes.
  */
-import { createTraffic, type Traffic } from '../../../cluster/access/usage-meter.js';
-import { timeToText } from '../../../base/date-text.js';
+import { createTraffic, type Traffic } from '../../../cluster/access/usage-meter.ts';
+import { timeToText } from '../../../base/date-text.ts';
 
 /** The usage of one tenant on one day. */
 export interface UsageRow extends Readonly<Traffic> {

@@ -3,16 +3,16 @@
  * rows to its own, and the sender deletes them once that is on disk. Each count thus stays on exactly one node, unless
  * one of the two crashes in between.
  */
-import { ClusterError } from '../../../base/errors.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
-import { callWire, nodesOf } from '../../../host/operations/call-nodes.js';
-import { wasDrained } from '../../../host/operations-service/drain.js';
-import { registry } from '../../registry/feature.js';
-import { resourceService } from '../api/resource-changes.js';
-import { handedOverValue, tenantNodesPath } from './search-cluster.js';
-import { tenantWires, type UsageTransfer } from './tenant-wires.js';
-import { ledgerOf } from './usage-ledger.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { callWire, nodesOf } from '../../../host/operations/call-nodes.ts';
+import { wasDrained } from '../../../host/operations-service/drain.ts';
+import { registry } from '../../registry/feature.ts';
+import { resourceService } from '../api/resource-changes.ts';
+import { handedOverValue, tenantNodesPath } from './search-cluster.ts';
+import { tenantWires, type UsageTransfer } from './tenant-wires.ts';
+import { ledgerOf } from './usage-ledger.ts';
 
 const rowsPerCall = 5000;
 const callTimeoutMs = 5000;

@@ -1,11 +1,11 @@
-import type { UsageMeter } from '../../../cluster/access/usage-meter.js';
-import { readField } from '../../../base/errors.js';
-import { WarningLog } from '../../../base/warning-log.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import { perNode } from '../../../host/host-of.js';
-import { usageOf } from '../../../host/node-usage.js';
-import { addFigures, createRow, figureNames, type Figures, toDay, usageDaysMax, type UsageRow } from './usage-days.js';
+import type { UsageMeter } from '../../../cluster/access/usage-meter.ts';
+import { readField } from '../../../base/errors.ts';
+import { WarningLog } from '../../../base/warning-log.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { usageOf } from '../../../host/node-usage.ts';
+import { addFigures, createRow, figureNames, type Figures, toDay, usageDaysMax, type UsageRow } from './usage-days.ts';
 
 const table = 'tenant-usage-1';
 

@@ -1,17 +1,17 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { WarningLog } from '../../../base/warning-log.js';
-import { nodesOf } from '../../../host/operations/call-nodes.js';
-import { wasDrained } from '../../../host/operations-service/drain.js';
-import { devicesItemType } from '../../../host/tenant-part.js';
-import { registry } from '../../registry/feature.js';
-import { resourceService } from '../api/resource-changes.js';
-import { kindOf } from '../stored-resource.js';
-import { searchCluster, tenantNodesPath } from './search-cluster.js';
-import { ownerOf } from './tenant-phases.js';
-import type { TenantDeps } from './tenant-remover.js';
-import { tenantWires } from './tenant-wires.js';
-import { handOverUsage } from './usage-handover.js';
-import { ledgerOf } from './usage-ledger.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { WarningLog } from '../../../base/warning-log.ts';
+import { nodesOf } from '../../../host/operations/call-nodes.ts';
+import { wasDrained } from '../../../host/operations-service/drain.ts';
+import { devicesItemType } from '../../../host/tenant-part.ts';
+import { registry } from '../../registry/feature.ts';
+import { resourceService } from '../api/resource-changes.ts';
+import { kindOf } from '../stored-resource.ts';
+import { searchCluster, tenantNodesPath } from './search-cluster.ts';
+import { ownerOf } from './tenant-phases.ts';
+import type { TenantDeps } from './tenant-remover.ts';
+import { tenantWires } from './tenant-wires.ts';
+import { handOverUsage } from './usage-handover.ts';
+import { ledgerOf } from './usage-ledger.ts';
 
 /** Interval between saves. A crash loses at most this much of the counted traffic. */
 const saveIntervalMs = 60_000;

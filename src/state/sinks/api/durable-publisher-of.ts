@@ -2,11 +2,11 @@
  * Gives other features access to the node's durable publisher. It delivers an event to each *sink*, which is a stream,
  * rule or bridge that selects its topic, before the event is acknowledged.
  */
-import { replicationOptionOf } from '../../../host/replication-factor.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { perNode } from '../../../host/host-of.js';
-import type { Sinks } from '../api.js';
-import { NodeSinks } from '../node-sinks.js';
+import { replicationOptionOf } from '../../../host/replication-factor.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { perNode } from '../../../host/host-of.ts';
+import type { Sinks } from '../api.ts';
+import { NodeSinks } from '../node-sinks.ts';
 
 /**
  * Returns the `NodeSinks` of a node. The object exists before the node starts, and withholds acknowledgements until it

@@ -7,16 +7,16 @@
  * - `alone`: the node is new, and has not met a peer yet.
  * - `without-copies`: the node was new when it met a peer with replication, and therefore refuses clients.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { Listeners, type Unlisten } from '../../../base/listeners.js';
-import { replicationOptionOf } from '../../../host/replication-factor.js';
-import type { FeatureHost } from '../../../host/feature.js';
-import type { HostNode } from '../../../host/host-node.js';
-import { hasMark, setMark } from '../../../host/join-marks.js';
-import { replicationCapability } from '../../../host/member-traits.js';
-import { healthOf } from '../../../host/node-health.js';
-import { perNode } from '../../../host/host-of.js';
-import { addReadinessCheck } from '../../../host/readiness.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { Listeners, type Unlisten } from '../../../base/listeners.ts';
+import { replicationOptionOf } from '../../../host/replication-factor.ts';
+import type { FeatureHost } from '../../../host/feature.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import { hasMark, setMark } from '../../../host/join-marks.ts';
+import { replicationCapability } from '../../../host/member-traits.ts';
+import { healthOf } from '../../../host/node-health.ts';
+import { perNode } from '../../../host/host-of.ts';
+import { addReadinessCheck } from '../../../host/readiness.ts';
 
 const cause = 'has joined a cluster that has the option copies, and can acknowledge reports that nothing stores';
 const remedy = 'give it a data directory and the same value of copies as the other nodes';

@@ -1,8 +1,8 @@
-import type { ExtensionPoint } from '../../../host/feature.js';
-import type { LaneCodec } from '../../../io/codec/api.js';
-import type { Log } from '../../../io/storage/log.js';
-import type { StreamDefinition } from '../api.js';
-import type { NodeStreams } from '../node-streams.js';
+import type { ExtensionPoint } from '../../../host/feature.ts';
+import type { LaneCodec } from '../../../io/codec/api.ts';
+import type { Log } from '../../../io/storage/log.ts';
+import type { StreamDefinition } from '../api.ts';
+import type { NodeStreams } from '../node-streams.ts';
 
 /**
  * The hooks through which the edge feature plugs into streams. An *edge* is a remote site that transfers its records to

@@ -1,1 +1,1 @@
-export { awaitsStrict } from '../replication-settings.js';
+export { awaitsStrict } from '../replication-settings.ts';

@@ -1,7 +1,7 @@
-import { durationToText, sizeToText } from '../../../config/units.js';
-import { limitsToLoss } from '../../../host/lowered-limits.js';
-import type { DataLoss, RetentionLimits } from '../../../host/resource-kind.js';
-import type { StreamDefinition } from '../api.js';
+import { durationToText, sizeToText } from '../../../config/units.ts';
+import { limitsToLoss } from '../../../host/lowered-limits.ts';
+import type { DataLoss, RetentionLimits } from '../../../host/resource-kind.ts';
+import type { StreamDefinition } from '../api.ts';
 
 type RetentionSettings = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
 

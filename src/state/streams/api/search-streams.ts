@@ -2,13 +2,13 @@
  * Finds and removes the streams of tenants. A `TenantSearch` collects the data that tenants have in all features, each
  * item with its size and a function that deletes it.
  */
-import type { FeatureHost, FeatureRef } from '../../../host/feature.js';
-import type { TenantSearch } from '../../../host/tenant-part.js';
-import { lostNodePath } from '../../registry/api/lost-nodes.js';
-import { registry } from '../../registry/feature.js';
-import { partitionOf } from '../replication-settings.js';
-import type { NodeStreams } from '../node-streams.js';
-import { strictStreamsPath } from './strict-replicas.js';
+import type { FeatureHost, FeatureRef } from '../../../host/feature.ts';
+import type { TenantSearch } from '../../../host/tenant-part.ts';
+import { lostNodePath } from '../../registry/api/lost-nodes.ts';
+import { registry } from '../../registry/feature.ts';
+import { partitionOf } from '../replication-settings.ts';
+import type { NodeStreams } from '../node-streams.ts';
+import { strictStreamsPath } from './strict-replicas.ts';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 

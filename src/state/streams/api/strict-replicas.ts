@@ -1,5 +1,5 @@
-import { readField } from '../../../base/errors.js';
-import type { Registry } from '../../registry/api.js';
+import { readField } from '../../../base/errors.ts';
+import type { Registry } from '../../registry/api.ts';
 
 /**
  * Registry path with one child key for each strict stream, which lists its replicas. A *strict* stream prefers

@@ -1,4 +1,4 @@
-import { hashText } from '../../../base/hash.js';
+import { hashText } from '../../../base/hash.ts';
 
 /** One seed for each hash function. The low three bits of a hash select the bit, and the others the byte. */
 const seeds = [0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2c1b3c6d];

@@ -1,4 +1,4 @@
-import { declareCounter } from '../../../io/metrics/declared-metric.js';
+import { declareCounter } from '../../../io/metrics/declared-metric.ts';
 
 /** The metrics of the indexes of streams. */
 export const capacityMetrics = {

@@ -1,8 +1,8 @@
-import { findHeapShares } from '../../../cluster/access/heap-guard.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { nearlyFullShare, shareOfHeap } from '../../../base/heap-table.js';
-import type { LocalStreamsParts } from '../stream-context.js';
-import { capacityMetrics } from './capacity-metrics.js';
+import { findHeapShares } from '../../../cluster/access/heap-guard.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { nearlyFullShare, shareOfHeap } from '../../../base/heap-table.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
+import { capacityMetrics } from './capacity-metrics.ts';
 
 type CapacityParts = Pick<LocalStreamsParts, 'readHeap' | 'concerns' | 'logger' | 'metrics'>;
 

@@ -1,5 +1,5 @@
-import { copyText, utf8Length } from '../../../base/text.js';
-import type { IndexKind, IndexCapacity, BudgetedIndex } from './index-capacity.js';
+import { copyText, utf8Length } from '../../../base/text.ts';
+import type { IndexKind, IndexCapacity, BudgetedIndex } from './index-capacity.ts';
 
 /**
  * The stream that owns an index, and the heap budget that the index counts against. Without `capacity`, its bytes have

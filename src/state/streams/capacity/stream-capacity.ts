@@ -1,13 +1,13 @@
-import { findHeapShares } from '../../../cluster/access/heap-guard.js';
-import { countPatterns, weighPatterns } from '../../../cluster/access/pattern-size.js';
-import { tableLimits } from '../../../cluster/table/machine/table-limits.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { nearlyFullShare } from '../../../base/heap-table.js';
-import type { StreamDefinition } from '../api.js';
-import type { LocalStreamsParts } from '../stream-context.js';
-import { countPlaceBytes } from '../stream-directory.js';
-import { checkTenantCapacity } from './tenant-capacity.js';
+import { findHeapShares } from '../../../cluster/access/heap-guard.ts';
+import { countPatterns, weighPatterns } from '../../../cluster/access/pattern-size.ts';
+import { tableLimits } from '../../../cluster/table/machine/table-limits.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { nearlyFullShare } from '../../../base/heap-table.ts';
+import type { StreamDefinition } from '../api.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
+import { countPlaceBytes } from '../stream-directory.ts';
+import { checkTenantCapacity } from './tenant-capacity.ts';
 
 type CapacityParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
 

@@ -1,10 +1,10 @@
-import { weighPatterns } from '../../../cluster/access/pattern-size.js';
-import { ClusterError } from '../../../base/errors.js';
-import { listPartitions } from '../../../base/partition.js';
-import { findTenant } from '../../../base/tenant-names.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import type { StreamDefinition } from '../api.js';
-import type { StreamDirectory } from '../stream-directory.js';
+import { weighPatterns } from '../../../cluster/access/pattern-size.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { listPartitions } from '../../../base/partition.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import type { StreamDefinition } from '../api.ts';
+import type { StreamDirectory } from '../stream-directory.ts';
 
 /** Cache of the heap bytes of each definition's patterns. */
 const weights = new WeakMap<StreamDefinition, number>();

@@ -1,10 +1,10 @@
 /** The text output of the commands `scalebus stream` and `scalebus consumer`. */
 import pc from 'picocolors';
-import { timeToText } from '../../../base/date-text.js';
-import { toJson } from '../../../base/plain-json.js';
-import { eventToLine } from '../../../host/commands/event-line.js';
-import type { ConsumerInfo, StreamInfo, UpstreamInfo } from '../api.js';
-import type { StreamItem } from '../stream-access.js';
+import { timeToText } from '../../../base/date-text.ts';
+import { toJson } from '../../../base/plain-json.ts';
+import { eventToLine } from '../../../host/commands/event-line.ts';
+import type { ConsumerInfo, StreamInfo, UpstreamInfo } from '../api.ts';
+import type { StreamItem } from '../stream-access.ts';
 
 /** Formats a stream with its definition, partitions, consumers and upload to the hub. */
 export function streamToLines(info: StreamInfo): readonly string[] {

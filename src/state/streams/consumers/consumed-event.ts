@@ -1,13 +1,13 @@
-import type { Delivery, StreamEvent } from '../api.js';
-import { assert } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { errorToLine, toErrorRecord } from '../../../base/error-record.js';
-import { every } from '../../../base/time/every.js';
-import { checkInteger } from '../../../base/option-checks.js';
-import type { MemberSession } from './member-session.js';
-import type { Settlement } from '../stream-host.js';
-import type { Duration } from '../../../config/units.js';
-import { findGivenMs } from '../../../config/given-time.js';
+import type { Delivery, StreamEvent } from '../api.ts';
+import { assert } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { errorToLine, toErrorRecord } from '../../../base/error-record.ts';
+import { every } from '../../../base/time/every.ts';
+import { checkInteger } from '../../../base/option-checks.ts';
+import type { MemberSession } from './member-session.ts';
+import type { Settlement } from '../stream-host.ts';
+import type { Duration } from '../../../config/units.ts';
+import { findGivenMs } from '../../../config/given-time.ts';
 
 /** Longest redelivery delay that a program may request: about 23 days, just below the limit of a timer. */
 const laterMsMax = 2_000_000_000;

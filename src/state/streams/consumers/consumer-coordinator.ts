@@ -1,12 +1,12 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { markAsMayHaveRun, ClusterError, errorText } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
-import type { Logger } from '../../../base/logger.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import { waitUntil } from '../../../base/time/waiting.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import { type ConsumerEffects, ConsumerMachine, type ConsumerState } from '../machine/consumer-machine.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { markAsMayHaveRun, ClusterError, errorText } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import { waitUntil } from '../../../base/time/waiting.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import { type ConsumerEffects, ConsumerMachine, type ConsumerState } from '../machine/consumer-machine.ts';
 import {
   bytesToConsumerState,
   bytesToNotes,
@@ -16,20 +16,20 @@ import {
   reasonsKey,
   reasonsToBytes,
   withReasons,
-} from '../machine/consumer-state.js';
-import type { Log, RecordBatch } from '../../../io/storage/log.js';
-import type { StateTable } from '../../../io/storage/state-store.js';
-import type { ConsumerInfo } from '../api.js';
-import { type ConsumerSettings, consumerSubject, type StoredSettings, toRules } from './consumer-options.js';
-import { EarlierTopics } from './earlier-topics.js';
-import { MemberOptions } from './member-options.js';
-import { ConsumerReader, type OpenRecord, recordsToBatch } from './consumer-reader.js';
-import type { Reading } from '../limited-series.js';
-import { findRecordTime } from '../record-time.js';
-import type { StreamState } from '../stream-context.js';
-import type { StreamCounts } from '../stream-counts.js';
-import type { MemberPort, MemberSink, Settlement } from '../stream-host.js';
-import type { TopicFilter } from '../topic-filter.js';
+} from '../machine/consumer-state.ts';
+import type { Log, RecordBatch } from '../../../io/storage/log.ts';
+import type { StateTable } from '../../../io/storage/state-store.ts';
+import type { ConsumerInfo } from '../api.ts';
+import { type ConsumerSettings, consumerSubject, type StoredSettings, toRules } from './consumer-options.ts';
+import { EarlierTopics } from './earlier-topics.ts';
+import { MemberOptions } from './member-options.ts';
+import { ConsumerReader, type OpenRecord, recordsToBatch } from './consumer-reader.ts';
+import type { Reading } from '../limited-series.ts';
+import { findRecordTime } from '../record-time.ts';
+import type { StreamState } from '../stream-context.ts';
+import type { StreamCounts } from '../stream-counts.ts';
+import type { MemberPort, MemberSink, Settlement } from '../stream-host.ts';
+import type { TopicFilter } from '../topic-filter.ts';
 
 /** Appends an event that could not be handled to the dead-letter stream. */
 export type DeadLetterWriter = (

@@ -1,19 +1,19 @@
-import type { ClusterError } from '../../../base/errors.js';
-import { thrownToFields } from '../../../base/handler-bugs.js';
-import { toHeapBytes } from '../../../base/heap-bytes.js';
-import type { Logger } from '../../../base/logger.js';
-import { isThenable } from '../../../base/thenable.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import type { HandledEvent, HandleOptions, StreamEvent } from '../api.js';
-import type { Latency } from '../../../io/metrics/latency.js';
-import { messagingAttributes } from '../../../io/metrics/tracing.js';
-import { runOutside } from '../../../io/nodejs/async-context.js';
-import { ConsumedEvent, toFailure } from './consumed-event.js';
-import { consumerMetrics } from './consumer-metrics.js';
-import { MemberSession, type SessionUser } from './member-session.js';
-import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.js';
-import type { NodeStreamParts } from '../stream-context.js';
-import type { ConsumerRequest, Settlement } from '../stream-host.js';
+import type { ClusterError } from '../../../base/errors.ts';
+import { thrownToFields } from '../../../base/handler-bugs.ts';
+import { toHeapBytes } from '../../../base/heap-bytes.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { isThenable } from '../../../base/thenable.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import type { HandledEvent, HandleOptions, StreamEvent } from '../api.ts';
+import type { Latency } from '../../../io/metrics/latency.ts';
+import { messagingAttributes } from '../../../io/metrics/tracing.ts';
+import { runOutside } from '../../../io/nodejs/async-context.ts';
+import { ConsumedEvent, toFailure } from './consumed-event.ts';
+import { consumerMetrics } from './consumer-metrics.ts';
+import { MemberSession, type SessionUser } from './member-session.ts';
+import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.ts';
+import type { NodeStreamParts } from '../stream-context.ts';
+import type { ConsumerRequest, Settlement } from '../stream-host.ts';
 
 /** Events whose settlements are sent to the leader in one batch. */
 interface SettlementBatch {

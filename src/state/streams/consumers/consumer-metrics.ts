@@ -1,4 +1,4 @@
-import { declareHistogram } from '../../../io/metrics/declared-metric.js';
+import { declareHistogram } from '../../../io/metrics/declared-metric.ts';
 
 /** The metrics of the node on which a consumer runs. */
 export const consumerMetrics = {

@@ -6,14 +6,14 @@
  * The stored form therefore has a history: the original settings, and how far the consumer got on topics that it no
  * longer has.
  */
-import { ClusterError } from '../../../base/errors.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { read } from '../../../config/read.js';
-import type { ConsumerRules, ConsumerState } from '../machine/consumer-machine.js';
-import { consumerFields, type ConsumerOptions } from '../options.js';
-import { formatValue } from '../definition.js';
-import { type StartPoint, toStartPoint } from '../reading/start-point.js';
-import type { Retry } from '../../../base/time/backoff.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { read } from '../../../config/read.ts';
+import type { ConsumerRules, ConsumerState } from '../machine/consumer-machine.ts';
+import { consumerFields, type ConsumerOptions } from '../options.ts';
+import { formatValue } from '../definition.ts';
+import { type StartPoint, toStartPoint } from '../reading/start-point.ts';
+import type { Retry } from '../../../base/time/backoff.ts';
 
 /** Options of a consumer in the form that is sent and stored. */
 export interface ConsumerSettings extends Partial<ConsumerRules> {

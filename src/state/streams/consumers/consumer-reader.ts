@@ -1,10 +1,10 @@
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import type { ConsumerMachine, ConsumerState } from '../machine/consumer-machine.js';
-import { RecordHeadReader } from '../machine/record-head.js';
-import type { GapBatch, Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
-import { shortenKey } from '../../../io/nodejs/shorten-key.js';
-import type { EarlierTopics } from './earlier-topics.js';
-import type { TopicFilter } from '../topic-filter.js';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
+import type { ConsumerMachine, ConsumerState } from '../machine/consumer-machine.ts';
+import { RecordHeadReader } from '../machine/record-head.ts';
+import type { GapBatch, Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.ts';
+import { shortenKey } from '../../../io/nodejs/shorten-key.ts';
+import type { EarlierTopics } from './earlier-topics.ts';
+import type { TopicFilter } from '../topic-filter.ts';
 
 /** Maximum bytes of one read from the log. */
 const readBytes = 256 * 1024;

@@ -5,11 +5,11 @@
  * (unfinished) events. The consumer rewinds as far as its new topics need, and skips the events that an entry shows as
  * finished.
  */
-import { patternsOverlap } from '../../../cluster/bus/machine/pattern-overlap.js';
-import { topicToSegments } from '../../../base/topic.js';
-import type { ConsumerState, OpenEvent } from '../machine/consumer-machine.js';
-import { TopicFilter } from '../topic-filter.js';
-import { allTopics, matchesAllTopics, type StoredSettings, type TopicProgress } from './consumer-options.js';
+import { patternsOverlap } from '../../../cluster/bus/machine/pattern-overlap.ts';
+import { topicToSegments } from '../../../base/topic.ts';
+import type { ConsumerState, OpenEvent } from '../machine/consumer-machine.ts';
+import { TopicFilter } from '../topic-filter.ts';
+import { allTopics, matchesAllTopics, type StoredSettings, type TopicProgress } from './consumer-options.ts';
 
 /**
  * Maximum number of progress entries. Beyond it the second oldest is dropped, and its events may be redelivered. The

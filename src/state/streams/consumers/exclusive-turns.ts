@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
 
 /**
  * One handler or `for await` loop of a consumer on this node, as `ExclusiveTurns` controls it. An event is _unsettled_

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import { type ConsumerSettings, hasSameOptions } from './consumer-options.js';
+import type { Clock } from '../../../base/clock.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import { type ConsumerSettings, hasSameOptions } from './consumer-options.ts';
 
 /**
  * Time for which options stay in force without a member that agrees with them. It is longer than members need to rejoin

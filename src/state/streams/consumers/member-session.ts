@@ -1,16 +1,16 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError, type ErrorCode } from '../../../base/errors.js';
-import { isTransient } from '../../../base/failures.js';
-import { retryPauseMs } from '../../../base/time/retry.js';
-import type { StreamEvent } from '../api.js';
-import type { LocalMember } from './exclusive-turns.js';
-import { consumerSubject } from './consumer-options.js';
-import type { LogBatch } from '../../../io/storage/log.js';
-import { batchesToSlices, countBytes } from '../reading/cut-batches.js';
-import { EventReader } from '../reading/event-reader.js';
-import { type ReadingCapacity, turnBytes } from '../reading/reading-capacity.js';
-import type { NodeStreamParts } from '../stream-context.js';
-import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError, type ErrorCode } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
+import { retryPauseMs } from '../../../base/time/retry.ts';
+import type { StreamEvent } from '../api.ts';
+import type { LocalMember } from './exclusive-turns.ts';
+import { consumerSubject } from './consumer-options.ts';
+import type { LogBatch } from '../../../io/storage/log.ts';
+import { batchesToSlices, countBytes } from '../reading/cut-batches.ts';
+import { EventReader } from '../reading/event-reader.ts';
+import { type ReadingCapacity, turnBytes } from '../reading/reading-capacity.ts';
+import type { NodeStreamParts } from '../stream-context.ts';
+import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.ts';
 
 /** The receiver of a session's events: a handler or an iterator. */
 export interface SessionUser {

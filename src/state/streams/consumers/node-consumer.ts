@@ -1,19 +1,19 @@
-import type { EventConversion } from '../../../cluster/bus/event-conversion.js';
-import { builtIn } from '../../../cluster/bus/subscribe-options.js';
-import { closeOnUnsubscribe } from '../../../base/closable-items.js';
-import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import type { ClusterError } from '../../../base/errors.js';
-import { thrownToFields } from '../../../base/handler-bugs.js';
-import { checkFunction, checkInteger } from '../../../base/option-checks.js';
-import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.js';
-import { ConsumedEvent } from './consumed-event.js';
-import { ConsumerHandler } from './consumer-handler.js';
-import { toRules } from './consumer-options.js';
-import { MemberSession } from './member-session.js';
-import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.js';
-import type { NodeStreamParts } from '../stream-context.js';
-import { toStartPoint } from '../reading/start-point.js';
-import type { ConsumerRequest, Settlement, StreamHost } from '../stream-host.js';
+import type { EventConversion } from '../../../cluster/bus/event-conversion.ts';
+import { builtIn } from '../../../cluster/bus/subscribe-options.ts';
+import { closeOnUnsubscribe } from '../../../base/closable-items.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import type { ClusterError } from '../../../base/errors.ts';
+import { thrownToFields } from '../../../base/handler-bugs.ts';
+import { checkFunction, checkInteger } from '../../../base/option-checks.ts';
+import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.ts';
+import { ConsumedEvent } from './consumed-event.ts';
+import { ConsumerHandler } from './consumer-handler.ts';
+import { toRules } from './consumer-options.ts';
+import { MemberSession } from './member-session.ts';
+import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.ts';
+import type { NodeStreamParts } from '../stream-context.ts';
+import { toStartPoint } from '../reading/start-point.ts';
+import type { ConsumerRequest, Settlement, StreamHost } from '../stream-host.ts';
 
 /**
  * Implements the public `StreamConsumer` on any node, by forwarding to the leader of the stream. `convert` validates

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../base/clock.js';
-import type { Logger } from '../../../base/logger.js';
-import { Alarm } from '../../../base/time/alarm.js';
-import type { StateTable } from '../../../io/storage/state-store.js';
+import type { Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { Alarm } from '../../../base/time/alarm.ts';
+import type { StateTable } from '../../../io/storage/state-store.ts';
 
 /**
  * Key of the row that exists while trimming is suspended (a *hold*), so that a restarted leader does not trim either.

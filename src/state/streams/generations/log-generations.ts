@@ -1,7 +1,7 @@
-import type { Logger } from '../../../base/logger.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { Log } from '../../../io/storage/log.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
+import type { Logger } from '../../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { Log } from '../../../io/storage/log.ts';
+import type { StateStore } from '../../../io/storage/state-store.ts';
 
 /**
  * A generation of a log: the records that were appended during one opening. It ends where the next generation begins.

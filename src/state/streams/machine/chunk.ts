@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../base/errors.js';
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { GapBatch, LogBatch, RecordBatch } from '../../../io/storage/log.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { GapBatch, LogBatch, RecordBatch } from '../../../io/storage/log.ts';
 
 /**
  * A part of a stream that is sent to a reader. `next` is where the reader continues. Records before it that are absent

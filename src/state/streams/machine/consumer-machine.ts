@@ -1,8 +1,8 @@
-import { assert } from '../../../base/assert.js';
-import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
-import { retryDelayMs } from '../../../base/time/backoff.js';
-import { RetryHeap } from './retry-heap.js';
-import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.js';
+import { assert } from '../../../base/assert.ts';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
+import { retryDelayMs } from '../../../base/time/backoff.ts';
+import { RetryHeap } from './retry-heap.ts';
+import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.ts';
 
 /** Limits and times of a consumer. */
 export interface ConsumerRules {

@@ -3,8 +3,8 @@
  * attempt counts. _Notes_ add the crash count and the remaining retry delay for the few open events that have one.
  * _Reasons_ add to the notes why an event goes to the dead-letter stream.
  */
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import type { ConsumerState, OpenEvent, EventNote } from './consumer-machine.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import type { ConsumerState, OpenEvent, EventNote } from './consumer-machine.ts';
 
 /** The version of the stored form; see docs/reference/formats.md. */
 const stateVersion = 1;

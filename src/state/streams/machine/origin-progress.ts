@@ -1,4 +1,4 @@
-import { type SequenceRun, SequenceRuns } from './sequence-runs.js';
+import { type SequenceRun, SequenceRuns } from './sequence-runs.ts';
 
 /**
  * The records of one *origin*, the log of another stream, that this stream has.

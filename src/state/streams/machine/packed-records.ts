@@ -7,15 +7,15 @@
  * - a byte 0, or a byte 1 and `expect` as a varint;
  * - one block with its head, and one with its value.
  */
-import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { topicLengthMax } from '../../../base/limits.js';
+import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
+import { topicLengthMax } from '../../../base/limits.ts';
 import {
   type EncodedHead,
   findEncodedHead,
   type RecordHead,
   RecordHeadReader,
   writeRecordHead,
-} from './record-head.js';
+} from './record-head.ts';
 
 /** A record that has no sequence yet. */
 export interface NewRecord {

@@ -1,5 +1,5 @@
-import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
-import { headersBytesMax, headersMax, nodeNameBytesMax } from '../../../base/limits.js';
+import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
+import { headersBytesMax, headersMax, nodeNameBytesMax } from '../../../base/limits.ts';
 
 /**
  * The head of a record: the fields that a stream stores for an event besides its topic, time and value. `id` serves for

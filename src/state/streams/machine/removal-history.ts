@@ -15,7 +15,7 @@ import {
   isTailUnconfirmed,
   type Term,
   type TermHistory,
-} from './term-history.js';
+} from './term-history.ts';
 
 /**
  * Maximum number of terms in a tombstone. Each node stores thousands of tombstones, so each has only the newest terms,

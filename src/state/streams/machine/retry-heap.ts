@@ -1,5 +1,5 @@
-import { TimerQueue } from '../../../base/time/timer-queue.js';
-import type { WorkItem } from './work-list.js';
+import { TimerQueue } from '../../../base/time/timer-queue.ts';
+import type { WorkItem } from './work-list.ts';
 
 /**
  * The events of a consumer that wait for their retry delay (the state `resting`), earliest first. An event that has

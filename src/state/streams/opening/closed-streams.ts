@@ -1,14 +1,14 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { waitUntil } from '../../../base/time/waiting.js';
-import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
-import { logName, repairsLogName } from '../definition.js';
-import { storedOrUnknown } from '../stored-or-unknown.js';
-import type { LocalStreamsParts } from '../stream-context.js';
-import { ListedRemovals } from './listed-removals.js';
-import { heldTable, listStateDeletions, streamsTable } from './stream-rows.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { waitUntil } from '../../../base/time/waiting.ts';
+import type { StateChange, StateTable } from '../../../io/storage/state-store.ts';
+import { logName, repairsLogName } from '../definition.ts';
+import { storedOrUnknown } from '../stored-or-unknown.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
+import { ListedRemovals } from './listed-removals.ts';
+import { heldTable, listStateDeletions, streamsTable } from './stream-rows.ts';
 
 type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store' | 'sinks'>;
 

@@ -1,7 +1,7 @@
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { Sinks } from '../../sinks/api.js';
-import { RetryingTable } from '../retrying-table.js';
-import type { LocalStreamsParts } from '../stream-context.js';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { Sinks } from '../../sinks/api.ts';
+import { RetryingTable } from '../retrying-table.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
 
 /**
  * Records the removed unreplicated streams that the registry may still list as sinks. Device reports are not

@@ -1,6 +1,6 @@
-import type { Unlisten } from '../../../base/listeners.js';
-import { logName } from '../definition.js';
-import type { LocalStreamsParts } from '../stream-context.js';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { logName } from '../definition.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
 
 type LostDefinitionsParts = Pick<LocalStreamsParts, 'self' | 'store' | 'logs' | 'directory' | 'concerns' | 'logger'>;
 

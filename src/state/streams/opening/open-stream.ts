@@ -1,9 +1,9 @@
-import { ClusterError } from '../../../base/errors.js';
-import { type AppendDeadLetter, HostedStream } from '../hosted-stream.js';
-import { findLastTime } from '../record-time.js';
-import type { EarlyFeed } from '../recorder-feed.js';
-import type { LocalStreamsParts } from '../stream-context.js';
-import type { StreamLeader } from '../stream-leader.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { type AppendDeadLetter, HostedStream } from '../hosted-stream.ts';
+import { findLastTime } from '../record-time.ts';
+import type { EarlyFeed } from '../recorder-feed.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
+import type { StreamLeader } from '../stream-leader.ts';
 
 export interface Opening {
   /**

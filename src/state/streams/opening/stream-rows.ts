@@ -1,8 +1,8 @@
 /** The rows that describe streams in the node's state store. The records themselves are in log files. */
-import type { Logger } from '../../../base/logger.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
-import type { StreamDefinition } from '../api.js';
+import type { Logger } from '../../../base/logger.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.ts';
+import type { StreamDefinition } from '../api.ts';
 
 /** The table with a `StoredStream` for each unreplicated stream. */
 export const streamsTable = 'streams';

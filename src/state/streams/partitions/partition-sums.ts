@@ -3,9 +3,9 @@
  * stream has no sequences. Where an ordinary stream reports one, it reports 1 plus the number of records before that
  * point in all partitions.
  */
-import { ClusterError, readField } from '../../../base/errors.js';
-import { partitionName } from '../../../base/partition.js';
-import type { ConsumerInfo, StreamInfo } from '../api.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { partitionName } from '../../../base/partition.ts';
+import type { ConsumerInfo, StreamInfo } from '../api.ts';
 
 /** The error for an option that gives a sequence for a whole partitioned stream. */
 export function sequenceError(stream: string, option: string): ClusterError {

@@ -1,12 +1,12 @@
-import { closeOnUnsubscribe } from '../../../base/closable-items.js';
-import type { Clock } from '../../../base/clock.js';
-import { type ClusterError, readField } from '../../../base/errors.js';
-import { checkFunction, checkInteger } from '../../../base/option-checks.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.js';
-import { ConsumedEvent } from '../consumers/consumed-event.js';
-import { MergedIterator } from './merged-iterator.js';
-import { checkNoSequence, sequenceError, sumConsumers } from './partition-sums.js';
+import { closeOnUnsubscribe } from '../../../base/closable-items.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { type ClusterError, readField } from '../../../base/errors.ts';
+import { checkFunction, checkInteger } from '../../../base/option-checks.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.ts';
+import { ConsumedEvent } from '../consumers/consumed-event.ts';
+import { MergedIterator } from './merged-iterator.ts';
+import { checkNoSequence, sequenceError, sumConsumers } from './partition-sums.ts';
 
 export interface PartitionedConsumerParts {
   readonly stream: string;

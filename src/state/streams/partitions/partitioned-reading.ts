@@ -1,8 +1,8 @@
 import { Observable } from 'rxjs/internal/Observable';
-import { CancelSource } from '../../../base/cancel.js';
-import { closableGenerator, closeOnUnsubscribe, readUntil } from '../../../base/closable-items.js';
-import type { EventStream, ReadOptions, StreamEvent, StreamGap, StreamReading } from '../api.js';
-import { MergedIterator } from './merged-iterator.js';
+import { CancelSource } from '../../../base/cancel.ts';
+import { closableGenerator, closeOnUnsubscribe, readUntil } from '../../../base/closable-items.ts';
+import type { EventStream, ReadOptions, StreamEvent, StreamGap, StreamReading } from '../api.ts';
+import { MergedIterator } from './merged-iterator.ts';
 
 /**
  * Implements `read` for a partitioned stream, by reading each of the given `[index, stream]` pairs and merging their

@@ -1,8 +1,8 @@
-import { must } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import { checkInteger } from '../../../base/option-checks.js';
-import { findKeyPartition, findTopicPartition, listPartitions, type Partition } from '../../../base/partition.js';
-import { normalizeTopic } from '../../../base/topic.js';
+import { must } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { checkInteger } from '../../../base/option-checks.ts';
+import { findKeyPartition, findTopicPartition, listPartitions, type Partition } from '../../../base/partition.ts';
+import { normalizeTopic } from '../../../base/topic.ts';
 import type {
   AppendOptions,
   AppendReceipt,
@@ -12,13 +12,13 @@ import type {
   StreamConsumer,
   StreamInfo,
   StreamReading,
-} from '../api.js';
-import { checkAppendOptions } from '../append-options.js';
-import { toRules, toSettings } from '../consumers/consumer-options.js';
-import type { NodeStreamParts } from '../stream-context.js';
-import { checkNoSequence, sequenceError, sumStreams } from './partition-sums.js';
-import { PartitionedConsumer } from './partitioned-consumer.js';
-import { readPartitions } from './partitioned-reading.js';
+} from '../api.ts';
+import { checkAppendOptions } from '../append-options.ts';
+import { toRules, toSettings } from '../consumers/consumer-options.ts';
+import type { NodeStreamParts } from '../stream-context.ts';
+import { checkNoSequence, sequenceError, sumStreams } from './partition-sums.ts';
+import { PartitionedConsumer } from './partitioned-consumer.ts';
+import { readPartitions } from './partitioned-reading.ts';
 
 /** Access to the ordinary streams that serve as partitions. */
 export interface PartitionAccess {

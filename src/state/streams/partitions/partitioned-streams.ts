@@ -1,16 +1,16 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { ClusterError, errorText, readField } from '../../../base/errors.js';
-import { hashText } from '../../../base/hash.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { withoutUndefined } from '../../../base/option-checks.js';
-import { listPartitions, type Partition, partitionName } from '../../../base/partition.js';
-import type { StreamDefinition } from '../api.js';
-import { isDiskError } from '../replication/disk-monitor.js';
-import { checkGroupName, checkPartitioned, checkSamePartitioning } from '../definition.js';
-import { type StoredDefinition, partitionOf } from '../replication-settings.js';
-import type { LocalStreams } from '../local-streams.js';
-import type { LocalStreamsParts } from '../stream-context.js';
-import type { PlacedPartition } from '../stream-directory.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { ClusterError, errorText, readField } from '../../../base/errors.ts';
+import { hashText } from '../../../base/hash.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { listPartitions, type Partition, partitionName } from '../../../base/partition.ts';
+import type { StreamDefinition } from '../api.ts';
+import { isDiskError } from '../replication/disk-monitor.ts';
+import { checkGroupName, checkPartitioned, checkSamePartitioning } from '../definition.ts';
+import { type StoredDefinition, partitionOf } from '../replication-settings.ts';
+import type { LocalStreams } from '../local-streams.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
+import type { PlacedPartition } from '../stream-directory.ts';
 
 export interface PartitionParts extends Pick<
   LocalStreamsParts,

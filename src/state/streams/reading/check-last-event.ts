@@ -3,10 +3,10 @@
  * leaders in a network partition, merging their logs may have given that sequence to another record. The event's time
  * reveals this, and the reader then gets a gap instead of silently skipping records.
  */
-import { checkObject, optionError } from '../../../base/option-checks.js';
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import type { ReadOptions, StreamGap } from '../api.js';
-import type { StreamHost } from '../stream-host.js';
+import { checkObject, optionError } from '../../../base/option-checks.ts';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
+import type { ReadOptions, StreamGap } from '../api.ts';
+import type { StreamHost } from '../stream-host.ts';
 
 /** The last event that a reader has got. */
 type LastEvent = NonNullable<ReadOptions['after']>;

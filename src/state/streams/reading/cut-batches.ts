@@ -2,8 +2,8 @@
  * Splits the record batches of a log into smaller ones without copying. A _slice_ is the group of records that a reader
  * decodes in one step, so its size bounds the heap that the decoded events take.
  */
-import type { LogBatch, RecordBatch } from '../../../io/storage/log.js';
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
+import type { LogBatch, RecordBatch } from '../../../io/storage/log.ts';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
 
 /**
  * Maximum stored bytes that a reader decodes in one step, unless a single record is larger. Decoded values can take 300

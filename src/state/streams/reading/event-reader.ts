@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Sliced } from '../../../base/time/slices.js';
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import { readMissedHead, type RecordHead, RecordHeadReader } from '../machine/record-head.js';
-import type { LaneDecoder } from '../../../io/codec/api.js';
-import { rememberBytes } from '../../../io/codec/known-bytes.js';
-import type { LogBatch } from '../../../io/storage/log.js';
-import type { StreamEvent, StreamGap } from '../api.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Sliced } from '../../../base/time/slices.ts';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
+import { readMissedHead, type RecordHead, RecordHeadReader } from '../machine/record-head.ts';
+import type { LaneDecoder } from '../../../io/codec/api.ts';
+import { rememberBytes } from '../../../io/codec/known-bytes.ts';
+import type { LogBatch } from '../../../io/storage/log.ts';
+import type { StreamEvent, StreamGap } from '../api.ts';
 
 /** The `captures` of every stored event. Only bus subscriptions capture parts of a topic. */
 const noCaptures: Readonly<Record<string, string>> = Object.freeze({});

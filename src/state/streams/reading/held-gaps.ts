@@ -1,6 +1,6 @@
-import type { LogBatch } from '../../../io/storage/log.js';
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import { readRecordHead } from '../machine/record-head.js';
+import type { LogBatch } from '../../../io/storage/log.ts';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
+import { readRecordHead } from '../machine/record-head.ts';
 
 /**
  * Headers that mark a gap record as _held_: acknowledgements were held back during the gap. A stream writes a gap

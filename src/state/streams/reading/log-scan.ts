@@ -1,4 +1,4 @@
-import type { GapBatch, Log, RecordBatch } from '../../../io/storage/log.js';
+import type { GapBatch, Log, RecordBatch } from '../../../io/storage/log.ts';
 
 /** Maximum bytes of one read during a scan. */
 const scanBytes = 1024 * 1024;

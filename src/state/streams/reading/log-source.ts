@@ -1,12 +1,12 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Chunk } from '../machine/chunk.js';
-import type { Log, LogReader } from '../../../io/storage/log.js';
-import type { LogGenerations } from '../generations/log-generations.js';
-import type { StartPoint } from './start-point.js';
-import type { ChunkSource, ReadRequest } from '../stream-host.js';
-import type { StreamCounts } from '../stream-counts.js';
-import type { NewestPerTopic } from './newest-per-topic.js';
-import { TopicFilter } from '../topic-filter.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Chunk } from '../machine/chunk.ts';
+import type { Log, LogReader } from '../../../io/storage/log.ts';
+import type { LogGenerations } from '../generations/log-generations.ts';
+import type { StartPoint } from './start-point.ts';
+import type { ChunkSource, ReadRequest } from '../stream-host.ts';
+import type { StreamCounts } from '../stream-counts.ts';
+import type { NewestPerTopic } from './newest-per-topic.ts';
+import { TopicFilter } from '../topic-filter.ts';
 
 /** Maximum bytes of one chunk, unless a single record is larger. */
 export const chunkBytes: number = 256 * 1024;

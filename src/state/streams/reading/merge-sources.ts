@@ -1,4 +1,4 @@
-import type { StreamDefinition } from '../api.js';
+import type { StreamDefinition } from '../api.ts';
 
 /**
  * Returns the `sources` of a stream definition that are in one location. A source is another stream whose records are

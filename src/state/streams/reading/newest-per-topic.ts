@@ -1,7 +1,7 @@
-import type { Log } from '../../../io/storage/log.js';
-import { type IndexOwner, IndexTable } from '../capacity/index-table.js';
-import { shortenKey } from '../../../io/nodejs/shorten-key.js';
-import { type IndexedRecord, readStored } from '../stream-index.js';
+import type { Log } from '../../../io/storage/log.ts';
+import { type IndexOwner, IndexTable } from '../capacity/index-table.ts';
+import { shortenKey } from '../../../io/nodejs/shorten-key.ts';
+import { type IndexedRecord, readStored } from '../stream-index.ts';
 
 /** A summary of the records that a stream with `eventsPerTopic` retains. */
 export interface RetainedRecords {

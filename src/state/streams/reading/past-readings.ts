@@ -1,6 +1,6 @@
-import type { StreamGap } from '../api.js';
-import { findGenerationFork, type LogGeneration } from '../generations/log-generations.js';
-import type { ChunkSource, ReadRequest, StreamHost } from '../stream-host.js';
+import type { StreamGap } from '../api.ts';
+import { findGenerationFork, type LogGeneration } from '../generations/log-generations.ts';
+import type { ChunkSource, ReadRequest, StreamHost } from '../stream-host.ts';
 
 /** The range of sequences that one reading has returned, and the generations of the log from which they came. */
 interface PastReading {

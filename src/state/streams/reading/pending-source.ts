@@ -1,5 +1,5 @@
-import type { Chunk } from '../machine/chunk.js';
-import type { ChunkSource } from '../stream-host.js';
+import type { Chunk } from '../machine/chunk.ts';
+import type { ChunkSource } from '../stream-host.ts';
 
 /** A source that is opened by the first read. */
 export class PendingSource implements ChunkSource {

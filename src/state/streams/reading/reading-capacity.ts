@@ -1,10 +1,10 @@
-import type { Clock } from '../../../base/clock.js';
-import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
-import { TurnBudget } from '../../../base/time/turn-budget.js';
-import { shareOfHeap } from '../../../base/heap-table.js';
-import type { LogBatch } from '../../../io/storage/log.js';
-import { countBytes, sliceBytesMax } from './cut-batches.js';
-import type { EventReader } from './event-reader.js';
+import type { Clock } from '../../../base/clock.ts';
+import { type Sliced, SliceQueue } from '../../../base/time/slices.ts';
+import { TurnBudget } from '../../../base/time/turn-budget.ts';
+import { shareOfHeap } from '../../../base/heap-table.ts';
+import type { LogBatch } from '../../../io/storage/log.ts';
+import { countBytes, sliceBytesMax } from './cut-batches.ts';
+import type { EventReader } from './event-reader.ts';
 
 /**
  * Stored bytes that may be decoded in one turn of the event loop, in which the values are often encoded again too. A

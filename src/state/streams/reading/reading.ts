@@ -1,13 +1,13 @@
 import { Observable } from 'rxjs/internal/Observable';
-import type { EventConversion, RefusedEvent } from '../../../cluster/bus/event-conversion.js';
-import { closeOnUnsubscribe } from '../../../base/closable-items.js';
-import { errorText } from '../../../base/errors.js';
-import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
-import type { LogBatch } from '../../../io/storage/log.js';
-import { batchesToSlices, countBytes, toSmallerSlices } from './cut-batches.js';
-import type { ReadingCapacity } from './reading-capacity.js';
-import type { EventReader } from './event-reader.js';
-import type { ChunkSource } from '../stream-host.js';
+import type { EventConversion, RefusedEvent } from '../../../cluster/bus/event-conversion.ts';
+import { closeOnUnsubscribe } from '../../../base/closable-items.ts';
+import { errorText } from '../../../base/errors.ts';
+import type { StreamEvent, StreamGap, StreamReading } from '../api.ts';
+import type { LogBatch } from '../../../io/storage/log.ts';
+import { batchesToSlices, countBytes, toSmallerSlices } from './cut-batches.ts';
+import type { ReadingCapacity } from './reading-capacity.ts';
+import type { EventReader } from './event-reader.ts';
+import type { ChunkSource } from '../stream-host.ts';
 
 export interface ReadingParts {
   readonly open: () => ChunkSource;

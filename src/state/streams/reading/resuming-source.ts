@@ -1,9 +1,9 @@
-import { CancelSource } from '../../../base/cancel.js';
-import type { Clock } from '../../../base/clock.js';
-import { isFailover } from '../../../base/failures.js';
-import { retry } from '../../../base/time/retry.js';
-import type { Chunk } from '../machine/chunk.js';
-import type { ChunkSource } from '../stream-host.js';
+import { CancelSource } from '../../../base/cancel.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { isFailover } from '../../../base/failures.ts';
+import { retry } from '../../../base/time/retry.ts';
+import type { Chunk } from '../machine/chunk.ts';
+import type { ChunkSource } from '../stream-host.ts';
 
 /** How long a reader waits for the next leader. It outlasts the 20 s for which an append waits. */
 const failoverWaitMs = 25_000;

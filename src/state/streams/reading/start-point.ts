@@ -1,6 +1,6 @@
-import { checkObject, optionError } from '../../../base/option-checks.js';
-import { measurePattern } from '../../../base/topic.js';
-import type { ReadOptions } from '../api.js';
+import { checkObject, optionError } from '../../../base/option-checks.ts';
+import { measurePattern } from '../../../base/topic.ts';
+import type { ReadOptions } from '../api.ts';
 
 /** Where reading begins, in a form that can be sent. */
 export type StartPoint =

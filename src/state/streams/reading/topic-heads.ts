@@ -1,8 +1,8 @@
-import type { Log } from '../../../io/storage/log.js';
-import { BloomFilter } from '../capacity/bloom-filter.js';
-import { type IndexOwner, IndexTable } from '../capacity/index-table.js';
-import { shortenKey } from '../../../io/nodejs/shorten-key.js';
-import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.js';
+import type { Log } from '../../../io/storage/log.ts';
+import { BloomFilter } from '../capacity/bloom-filter.ts';
+import { type IndexOwner, IndexTable } from '../capacity/index-table.ts';
+import { shortenKey } from '../../../io/nodejs/shorten-key.ts';
+import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.ts';
 
 /**
  * Size of the Bloom filter of evicted topics, as a fraction of the bytes that the index takes at its first eviction.

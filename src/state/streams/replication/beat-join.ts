@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import { Pending } from '../../../base/pending.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import { Pending } from '../../../base/pending.ts';
 
 /**
  * Longest wait for the batches of other nodes. Each node sends a batch every 20 ms, so however the timers of two nodes

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { within } from '../../../base/time/waiting.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { HeldRow } from './held-stream.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { within } from '../../../base/time/waiting.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { HeldRow } from './held-stream.ts';
 
 /** The two sources that can confirm to the leader of a strict stream that it has no successor. */
 export interface LeadershipChecks {

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
+import type { Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
 
 /**
  * Timeout for the confirmation of a record. It is shorter than the deadline of a call, so that remote writers get this

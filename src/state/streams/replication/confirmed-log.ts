@@ -1,11 +1,11 @@
-import { invariant } from '../../../base/assert.js';
-import { readField } from '../../../base/errors.js';
-import type { Durability, LogBatch, LogReader, WriteTiming } from '../../../io/storage/log.js';
-import type { Confirmations } from './confirmations.js';
-import type { DiskMonitor } from './disk-monitor.js';
-import type { HeldStream } from './held-stream.js';
-import { OwnLog } from './own-log.js';
-import type { Repairs } from './repairs.js';
+import { invariant } from '../../../base/assert.ts';
+import { readField } from '../../../base/errors.ts';
+import type { Durability, LogBatch, LogReader, WriteTiming } from '../../../io/storage/log.ts';
+import type { Confirmations } from './confirmations.ts';
+import type { DiskMonitor } from './disk-monitor.ts';
+import type { HeldStream } from './held-stream.ts';
+import { OwnLog } from './own-log.ts';
+import type { Repairs } from './repairs.ts';
 
 /**
  * The log of a replicated stream on its leader. A record counts as stored, and is visible to readers, only when it is

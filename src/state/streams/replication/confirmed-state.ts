@@ -1,7 +1,7 @@
-import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
-import type { StreamState } from '../stream-context.js';
-import type { Confirmations } from './confirmations.js';
-import type { DiskMonitor } from './disk-monitor.js';
+import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.ts';
+import type { StreamState } from '../stream-context.ts';
+import type { Confirmations } from './confirmations.ts';
+import type { DiskMonitor } from './disk-monitor.ts';
 
 /**
  * The state tables (consumers and positions) of a replicated stream on its leader. They are replicated with the

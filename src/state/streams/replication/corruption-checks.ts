@@ -1,7 +1,7 @@
-import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { SequenceRange } from './corruption.js';
-import type { HeldStream } from './held-stream.js';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { SequenceRange } from './corruption.ts';
+import type { HeldStream } from './held-stream.ts';
 
 /** Delay before the first check. A node that has just started has more urgent work for its disk. */
 const firstCheckMs = 60_000;

@@ -3,11 +3,11 @@
  * replica. Corruption has two forms. A log reports records that it cannot read as a `damaged` gap. And a follower,
  * whose log cannot have holes, stores a _placeholder_ where its leader has sent a gap.
  */
-import { invariant } from '../../../base/assert.js';
-import { emptyBytes } from '../../../base/bytes.js';
-import type { GapBatch, LogBatch, LogReader, NewBatch, RecordBatch } from '../../../io/storage/log.js';
-import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
-import { recordHeadBytes, RecordWriter } from '../../../io/storage/machine/record-writer.js';
+import { invariant } from '../../../base/assert.ts';
+import { emptyBytes } from '../../../base/bytes.ts';
+import type { GapBatch, LogBatch, LogReader, NewBatch, RecordBatch } from '../../../io/storage/log.ts';
+import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.ts';
+import { recordHeadBytes, RecordWriter } from '../../../io/storage/machine/record-writer.ts';
 
 /** A half-open range of sequences: `next` is the one after the last. */
 export interface SequenceRange {

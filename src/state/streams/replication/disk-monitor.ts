@@ -1,6 +1,6 @@
-import type { Clock } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
+import type { Clock } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.ts';
 
 /** A disk operation that takes this long counts as hanging. */
 const hangMs = 6000;

@@ -1,10 +1,10 @@
-import type { ErrorCode } from '../../../base/errors.js';
-import { findRendezvous } from '../../../base/rendezvous.js';
-import { spreadOverZones } from '../../../base/zone-spread.js';
-import { replicasOfTerm } from '../machine/term-history.js';
-import type { DataNode } from '../stream-directory.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { HeldStream } from './held-stream.js';
+import type { ErrorCode } from '../../../base/errors.ts';
+import { findRendezvous } from '../../../base/rendezvous.ts';
+import { spreadOverZones } from '../../../base/zone-spread.ts';
+import { replicasOfTerm } from '../machine/term-history.ts';
+import type { DataNode } from '../stream-directory.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { HeldStream } from './held-stream.ts';
 
 type ChoiceParts = Pick<ReplicationParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 

@@ -1,7 +1,7 @@
-import { invariant } from '../../../base/assert.js';
-import { isFileStream } from '../../../cluster/access/system-names.js';
-import { ClusterError } from '../../../base/errors.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
+import { invariant } from '../../../base/assert.ts';
+import { isFileStream } from '../../../cluster/access/system-names.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
 import {
   type Candidate,
   type ConfirmedMark,
@@ -10,21 +10,21 @@ import {
   reachedTerms,
   type Term,
   type TermHistory,
-} from '../machine/term-history.js';
-import { toNextId } from '../machine/removal-history.js';
-import type { Log, LogGrace, LogHold } from '../../../io/storage/log.js';
-import type { StateChange } from '../../../io/storage/state-store.js';
-import type { StreamDefinition } from '../api.js';
-import { logName, repairsLogName, formatValue, toLogOptions } from '../definition.js';
-import { hasSameReplication, syncOf, toLegacyDefinition } from '../replication-settings.js';
-import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
-import { outranks, type StreamPlace } from '../stream-directory.js';
-import { StreamLeader } from '../stream-leader.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { ReplicationUpdate, HeldRecords, StatusRequest, StreamMetadata } from './replication-peer.js';
-import { keepFileReserve } from './keep-file-reserve.js';
-import { createPlaceholder, type SequenceRange } from './corruption.js';
-import { type Repair, Repairs } from './repairs.js';
+} from '../machine/term-history.ts';
+import { toNextId } from '../machine/removal-history.ts';
+import type { Log, LogGrace, LogHold } from '../../../io/storage/log.ts';
+import type { StateChange } from '../../../io/storage/state-store.ts';
+import type { StreamDefinition } from '../api.ts';
+import { logName, repairsLogName, formatValue, toLogOptions } from '../definition.ts';
+import { hasSameReplication, syncOf, toLegacyDefinition } from '../replication-settings.ts';
+import { heldTable, listStateDeletions } from '../opening/stream-rows.ts';
+import { outranks, type StreamPlace } from '../stream-directory.ts';
+import { StreamLeader } from '../stream-leader.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { ReplicationUpdate, HeldRecords, StatusRequest, StreamMetadata } from './replication-peer.ts';
+import { keepFileReserve } from './keep-file-reserve.ts';
+import { createPlaceholder, type SequenceRange } from './corruption.ts';
+import { type Repair, Repairs } from './repairs.ts';
 
 /**
  * After it has dropped records for a full disk, a node may lead the stream again once it has this much free space (1

@@ -1,15 +1,15 @@
-import { invariant, must } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
-import { addTerm, followersOfTerm, type Term } from '../machine/term-history.js';
-import { checkLeader } from './check-leader.js';
-import type { Confirmations } from './confirmations.js';
-import type { ConfirmedState } from './confirmed-state.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { ReplicationStart } from './replication-peer.js';
-import { type ReplicationSender, sendableEnd } from './replication-sender.js';
-import type { HeldStream } from './held-stream.js';
-import type { StrictEntry } from './strict-entry.js';
+import { invariant, must } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.ts';
+import { addTerm, followersOfTerm, type Term } from '../machine/term-history.ts';
+import { checkLeader } from './check-leader.ts';
+import type { Confirmations } from './confirmations.ts';
+import type { ConfirmedState } from './confirmed-state.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { ReplicationStart } from './replication-peer.ts';
+import { type ReplicationSender, sendableEnd } from './replication-sender.ts';
+import type { HeldStream } from './held-stream.ts';
+import type { StrictEntry } from './strict-entry.ts';
 
 /**
  * One replication session with a node. Compare by identity: a node that returns is a new `Follower`, and may have lost

@@ -1,7 +1,7 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { awaitsStrict, findCommonReplicationFactor } from '../replication-settings.js';
-import type { ReplicationParts } from './replication-context.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { awaitsStrict, findCommonReplicationFactor } from '../replication-settings.ts';
+import type { ReplicationParts } from './replication-context.ts';
 
 /**
  * Delay before a check. It lets a program on a newly started node define its own `copies` first, and is also the retry

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../base/errors.js';
-import { spaceForFiles } from '../../../io/storage/disk-watch.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { ReplicationUpdate } from './replication-peer.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { spaceForFiles } from '../../../io/storage/disk-watch.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { ReplicationUpdate } from './replication-peer.ts';
 
 /**
  * Keeps the replication of uploaded files, each of which is stored as a stream, from filling the disk. Calls `write` to

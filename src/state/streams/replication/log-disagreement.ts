@@ -1,8 +1,8 @@
-import { ClusterError } from '../../../base/errors.js';
-import { expectedAtStop } from '../../../base/expected-at-stop.js';
-import { isTransient } from '../../../base/failures.js';
-import { isStartWait } from '../../../base/time/start-grace.js';
-import type { ReplicationParts } from './replication-context.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { expectedAtStop } from '../../../base/expected-at-stop.ts';
+import { isTransient } from '../../../base/failures.ts';
+import { isStartWait } from '../../../base/time/start-grace.ts';
+import type { ReplicationParts } from './replication-context.ts';
 
 /**
  * Logs why a stream has no leader, unless the previous call logged the same reason. Returns the `lastReason` for the

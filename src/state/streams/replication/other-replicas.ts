@@ -1,7 +1,7 @@
-import { findFork, replicasOfTerm, isBetterLeader, reachedTerms, type Candidate } from '../machine/term-history.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { ReplicaStatus, LeaderStatus, RemovalNote, WaitingStatus } from './replication-peer.js';
-import type { HeldRow } from './held-stream.js';
+import { findFork, replicasOfTerm, isBetterLeader, reachedTerms, type Candidate } from '../machine/term-history.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { ReplicaStatus, LeaderStatus, RemovalNote, WaitingStatus } from './replication-peer.ts';
+import type { HeldRow } from './held-stream.ts';
 
 /** A node's response to `status`. */
 interface StatusResponse {

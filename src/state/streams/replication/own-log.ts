@@ -1,4 +1,4 @@
-import type { RecordFilter } from '../../../io/storage/machine/remove-records.js';
+import type { RecordFilter } from '../../../io/storage/machine/remove-records.ts';
 import type {
   CleanedRecords,
   Durability,
@@ -9,10 +9,10 @@ import type {
   LogRecord,
   NewBatch,
   WriteTiming,
-} from '../../../io/storage/log.js';
-import type { DiskMonitor } from './disk-monitor.js';
-import type { HeldStream } from './held-stream.js';
-import type { Repairs } from './repairs.js';
+} from '../../../io/storage/log.ts';
+import type { DiskMonitor } from './disk-monitor.ts';
+import type { HeldStream } from './held-stream.ts';
+import type { Repairs } from './repairs.ts';
 
 /**
  * The leader's local view of a replicated stream's log, which does not wait for followers. The leader's indexes read

@@ -1,7 +1,7 @@
-import { partitionOf } from '../replication-settings.js';
-import { findPartitionMove, type PartitionMove } from '../machine/partition-moves.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { StreamReplica } from './stream-replica.js';
+import { partitionOf } from '../replication-settings.ts';
+import { findPartitionMove, type PartitionMove } from '../machine/partition-moves.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { StreamReplica } from './stream-replica.ts';
 
 /** Interval between two checks, and so also between two moves. */
 const checkIntervalMs = 2000;

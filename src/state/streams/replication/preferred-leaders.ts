@@ -1,4 +1,4 @@
-import type { ReplicationParts } from './replication-context.js';
+import type { ReplicationParts } from './replication-context.ts';
 
 /**
  * Time that a leader waits before it hands over to a preferred leader. Nodes that start together do not begin their

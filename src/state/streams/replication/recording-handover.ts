@@ -4,15 +4,15 @@
  * handover. The events of one member stay in order, so both nodes see the same events before its marker. The leader
  * records those, and the follower the rest.
  */
-import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { Partition } from '../../../base/partition.js';
-import { waitUntil } from '../../../base/time/waiting.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import { type EarlyFeed, type FeedSink, RecorderFeed } from '../recorder-feed.js';
-import type { HostedStream } from '../hosted-stream.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { RecordingEnd } from './replication-peer.js';
+import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Partition } from '../../../base/partition.ts';
+import { waitUntil } from '../../../base/time/waiting.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import { type EarlyFeed, type FeedSink, RecorderFeed } from '../recorder-feed.ts';
+import type { HostedStream } from '../hosted-stream.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { RecordingEnd } from './replication-peer.ts';
 
 /** Timeout of each step in which all members take part. */
 export const markerWaitMs = 2000;

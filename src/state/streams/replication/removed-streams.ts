@@ -1,14 +1,14 @@
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { createExemptTable } from '../../../io/storage/state/exempt-table.js';
-import type { StateTable } from '../../../io/storage/state-store.js';
-import { hasUnseenRecords, termsToHistory, toNextId } from '../machine/removal-history.js';
-import { findTerm, replicasOfTerm } from '../machine/term-history.js';
-import { unstoredRemovalError } from '../opening/closed-streams.js';
-import { RetryingTable } from '../retrying-table.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { DropResponse, Removal, RemovalNote, StreamIdentity } from './replication-peer.js';
-import type { HeldRow, HeldStream } from './held-stream.js';
-import { StrictEntry } from './strict-entry.js';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { createExemptTable } from '../../../io/storage/state/exempt-table.ts';
+import type { StateTable } from '../../../io/storage/state-store.ts';
+import { hasUnseenRecords, termsToHistory, toNextId } from '../machine/removal-history.ts';
+import { findTerm, replicasOfTerm } from '../machine/term-history.ts';
+import { unstoredRemovalError } from '../opening/closed-streams.ts';
+import { RetryingTable } from '../retrying-table.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { DropResponse, Removal, RemovalNote, StreamIdentity } from './replication-peer.ts';
+import type { HeldRow, HeldStream } from './held-stream.ts';
+import { StrictEntry } from './strict-entry.ts';
 
 /**
  * Maximum number of tombstones. Above it the oldest is deleted, and a replica that has been offline since that removal

@@ -1,14 +1,14 @@
-import { ClusterError } from '../../../base/errors.js';
-import { Listeners } from '../../../base/listeners.js';
-import { createSerializer } from '../../../base/time/serializer.js';
-import { waitFor } from '../../../base/time/waiting.js';
-import { firstRetainedOf, readRetained } from '../../../io/storage/hidden-records.js';
-import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
-import { findFork, replicasOfTerm, type Term } from '../machine/term-history.js';
-import { repairsLogName } from '../definition.js';
-import { type ReplicationParts, updateBytes } from './replication-context.js';
-import type { CheckedRange, StreamMetadata } from './replication-peer.js';
-import { batchesBefore, createCorruptGap, leadingRecords, RepairingReader, type SequenceRange } from './corruption.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { Listeners } from '../../../base/listeners.ts';
+import { createSerializer } from '../../../base/time/serializer.ts';
+import { waitFor } from '../../../base/time/waiting.ts';
+import { firstRetainedOf, readRetained } from '../../../io/storage/hidden-records.ts';
+import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.ts';
+import { findFork, replicasOfTerm, type Term } from '../machine/term-history.ts';
+import { repairsLogName } from '../definition.ts';
+import { type ReplicationParts, updateBytes } from './replication-context.ts';
+import type { CheckedRange, StreamMetadata } from './replication-peer.ts';
+import { batchesBefore, createCorruptGap, leadingRecords, RepairingReader, type SequenceRange } from './corruption.ts';
 
 /**
  * A range of corrupt records that was fetched from another replica. The replacements begin at sequence `at` of the log

@@ -25,18 +25,18 @@
  * continue meanwhile. A *lost* one is removed immediately, and if it was complete, receipts stop until a new list is
  * stored. If the node is chosen again, a new session begins with `filling`.
  */
-import { isFileStream } from '../../../cluster/access/system-names.js';
-import { invariant } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import { expectedAtStop } from '../../../base/expected-at-stop.js';
-import type { LogFields } from '../../../base/logger.js';
-import { followersOfTerm } from '../machine/term-history.js';
-import type { DataNode } from '../stream-directory.js';
-import { responseTimeoutMs, type ReplicationParts, updateBytes } from './replication-context.js';
-import { ReplicationPolicy } from './replication-policy.js';
-import { ReplicationSender } from './replication-sender.js';
-import { isDiskError } from './disk-monitor.js';
-import { type Follower, InSyncList, type Leadership } from './in-sync-list.js';
+import { isFileStream } from '../../../cluster/access/system-names.ts';
+import { invariant } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { expectedAtStop } from '../../../base/expected-at-stop.ts';
+import type { LogFields } from '../../../base/logger.ts';
+import { followersOfTerm } from '../machine/term-history.ts';
+import type { DataNode } from '../stream-directory.ts';
+import { responseTimeoutMs, type ReplicationParts, updateBytes } from './replication-context.ts';
+import { ReplicationPolicy } from './replication-policy.ts';
+import { ReplicationSender } from './replication-sender.ts';
+import { isDiskError } from './disk-monitor.ts';
+import { type Follower, InSyncList, type Leadership } from './in-sync-list.ts';
 
 /**
  * Delay of the warning about a lost follower that was not complete yet. A node refuses a new stream until it has

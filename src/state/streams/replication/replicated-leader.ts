@@ -1,23 +1,23 @@
-import { ClusterError } from '../../../base/errors.js';
-import { expectedAtStop } from '../../../base/expected-at-stop.js';
-import { isTransient } from '../../../base/failures.js';
-import { findMissingCapability } from '../../../host/capabilities.js';
-import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.js';
-import type { HostedStream } from '../hosted-stream.js';
-import type { FollowerNames } from '../stream-directory.js';
-import { Confirmations } from './confirmations.js';
-import { ConfirmedLog } from './confirmed-log.js';
-import { ConfirmedState } from './confirmed-state.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { MergeOffer } from './replication-peer.js';
-import { ReplicaSet } from './replica-set.js';
-import { DiskMonitor } from './disk-monitor.js';
-import type { HeldStream } from './held-stream.js';
-import { OwnLog } from './own-log.js';
-import { handOverRecording, type Standby } from './recording-handover.js';
-import { SpaceSearch } from './space-search.js';
-import { StreamMerger } from './stream-merger.js';
-import type { StrictEntry } from './strict-entry.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { expectedAtStop } from '../../../base/expected-at-stop.ts';
+import { isTransient } from '../../../base/failures.ts';
+import { findMissingCapability } from '../../../host/capabilities.ts';
+import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.ts';
+import type { HostedStream } from '../hosted-stream.ts';
+import type { FollowerNames } from '../stream-directory.ts';
+import { Confirmations } from './confirmations.ts';
+import { ConfirmedLog } from './confirmed-log.ts';
+import { ConfirmedState } from './confirmed-state.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { MergeOffer } from './replication-peer.ts';
+import { ReplicaSet } from './replica-set.ts';
+import { DiskMonitor } from './disk-monitor.ts';
+import type { HeldStream } from './held-stream.ts';
+import { OwnLog } from './own-log.ts';
+import { handOverRecording, type Standby } from './recording-handover.ts';
+import { SpaceSearch } from './space-search.ts';
+import { StreamMerger } from './stream-merger.ts';
+import type { StrictEntry } from './strict-entry.ts';
 
 /**
  * How long a `StreamMerger` stays in memory after its last use. It indexes the stream's records, to find those of a

@@ -1,14 +1,14 @@
-import type { CancelTimer } from '../../../base/clock.js';
-import { atGrid } from '../../../base/time/grid.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import type { Unlisten } from '../../../base/listeners.js';
-import { waitUntil } from '../../../base/time/waiting.js';
-import type { StateChange } from '../../../io/storage/state-store.js';
-import type { StreamDefinition } from '../api.js';
-import { checkSameDefinition } from '../definition.js';
-import { toLegacyDefinition } from '../replication-settings.js';
-import type { AdoptedStream, ReplicatedStreamManager } from '../stream-context.js';
-import type { ReplicationParts } from './replication-context.js';
+import type { CancelTimer } from '../../../base/clock.ts';
+import { atGrid } from '../../../base/time/grid.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { waitUntil } from '../../../base/time/waiting.ts';
+import type { StateChange } from '../../../io/storage/state-store.ts';
+import type { StreamDefinition } from '../api.ts';
+import { checkSameDefinition } from '../definition.ts';
+import { toLegacyDefinition } from '../replication-settings.ts';
+import type { AdoptedStream, ReplicatedStreamManager } from '../stream-context.ts';
+import type { ReplicationParts } from './replication-context.ts';
 import type {
   CheckedRange,
   ReplicationPeer,
@@ -26,14 +26,14 @@ import type {
   StandbyRequest,
   StatusRequest,
   StreamMetadata,
-} from './replication-peer.js';
-import { heldTable } from '../opening/stream-rows.js';
-import { bytesToHeldRow, type HeldRow } from './held-stream.js';
-import { InheritedReplication } from './inherited-replication.js';
-import { PartitionSpread } from './partition-spread.js';
-import { RemovedStreams } from './removed-streams.js';
-import { StreamReplica } from './stream-replica.js';
-import { StrictEntry } from './strict-entry.js';
+} from './replication-peer.ts';
+import { heldTable } from '../opening/stream-rows.ts';
+import { bytesToHeldRow, type HeldRow } from './held-stream.ts';
+import { InheritedReplication } from './inherited-replication.ts';
+import { PartitionSpread } from './partition-spread.ts';
+import { RemovedStreams } from './removed-streams.ts';
+import { StreamReplica } from './stream-replica.ts';
+import { StrictEntry } from './strict-entry.ts';
 
 /**
  * Interval at which each replica checks its role (leader, follower or waiting) and retries failed steps. One timer

@@ -1,14 +1,14 @@
-import type { ZoneOf } from '../../../host/zones.js';
-import type { KeyLimit } from '../../../base/time/rate-limit.js';
-import type { NodeHealth } from '../../../host/node-health.js';
-import type { ReplicationOption } from '../../../host/replication-factor.js';
-import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
-import type { DegradedNodes } from '../../placement/api/degraded-nodes.js';
-import type { Registry } from '../../registry/api.js';
-import type { LocalStreams } from '../local-streams.js';
-import type { LocalStreamsParts } from '../stream-context.js';
-import type { DataNode } from '../stream-directory.js';
-import type { ReplicationPeer } from './replication-peer.js';
+import type { ZoneOf } from '../../../host/zones.ts';
+import type { KeyLimit } from '../../../base/time/rate-limit.ts';
+import type { NodeHealth } from '../../../host/node-health.ts';
+import type { ReplicationOption } from '../../../host/replication-factor.ts';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.ts';
+import type { DegradedNodes } from '../../placement/api/degraded-nodes.ts';
+import type { Registry } from '../../registry/api.ts';
+import type { LocalStreams } from '../local-streams.ts';
+import type { LocalStreamsParts } from '../stream-context.ts';
+import type { DataNode } from '../stream-directory.ts';
+import type { ReplicationPeer } from './replication-peer.ts';
 
 /** The dependencies that all classes of stream replication share. */
 export interface ReplicationParts extends Pick<

@@ -6,12 +6,12 @@
  * records were discarded by a lowered retention, but stay on disk for a _grace period_, so that a rollback can restore
  * them.
  */
-import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.js';
-import type { LogBatch, LogGrace } from '../../../io/storage/log.js';
-import type { StateChange } from '../../../io/storage/state-store.js';
-import type { StreamDefinition } from '../api.js';
-import type { FollowerNames } from '../stream-directory.js';
-import type { SequenceRange } from './corruption.js';
+import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.ts';
+import type { LogBatch, LogGrace } from '../../../io/storage/log.ts';
+import type { StateChange } from '../../../io/storage/state-store.ts';
+import type { StreamDefinition } from '../api.ts';
+import type { FollowerNames } from '../stream-directory.ts';
+import type { SequenceRange } from './corruption.ts';
 
 /** The response to `drop`: what the node has stored of the removal. On a full disk both fields may be false. */
 export interface DropResponse {

@@ -1,13 +1,13 @@
-import type { ClusterError } from '../../../base/errors.js';
-import { findMissingCapability } from '../../../host/capabilities.js';
-import type { PartitionMove } from '../machine/partition-moves.js';
-import { replicasOfTerm } from '../machine/term-history.js';
-import type { DataNode } from '../stream-directory.js';
-import { FollowerChoice } from './follower-choice.js';
-import { type ReplicationParts, responseTimeoutMs } from './replication-context.js';
-import { isDiskError } from './disk-monitor.js';
-import type { Follower, InSyncList, Leadership } from './in-sync-list.js';
-import { PreferredLeaders } from './preferred-leaders.js';
+import type { ClusterError } from '../../../base/errors.ts';
+import { findMissingCapability } from '../../../host/capabilities.ts';
+import type { PartitionMove } from '../machine/partition-moves.ts';
+import { replicasOfTerm } from '../machine/term-history.ts';
+import type { DataNode } from '../stream-directory.ts';
+import { FollowerChoice } from './follower-choice.ts';
+import { type ReplicationParts, responseTimeoutMs } from './replication-context.ts';
+import { isDiskError } from './disk-monitor.ts';
+import type { Follower, InSyncList, Leadership } from './in-sync-list.ts';
+import { PreferredLeaders } from './preferred-leaders.ts';
 
 /**
  * The move that rebalancing of partitions plans for this stream: the node `to` becomes its leader, or replaces its

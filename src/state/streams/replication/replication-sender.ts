@@ -1,15 +1,15 @@
-import { invariant } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { NodeId } from '../../../base/ids.js';
-import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
-import type { ConfirmedMark, Term } from '../machine/term-history.js';
-import type { Log, LogReader } from '../../../io/storage/log.js';
-import type { StateChange } from '../../../io/storage/state-store.js';
-import { readStreamState } from '../opening/stream-rows.js';
-import type { ConfirmedState } from './confirmed-state.js';
-import { responseTimeoutMs, type ReplicationParts, updateBytes } from './replication-context.js';
-import type { ReplicationPeer, ReplicationStart } from './replication-peer.js';
-import type { HeldStream } from './held-stream.js';
+import { invariant } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/ids.ts';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.ts';
+import type { ConfirmedMark, Term } from '../machine/term-history.ts';
+import type { Log, LogReader } from '../../../io/storage/log.ts';
+import type { StateChange } from '../../../io/storage/state-store.ts';
+import { readStreamState } from '../opening/stream-rows.ts';
+import type { ConfirmedState } from './confirmed-state.ts';
+import { responseTimeoutMs, type ReplicationParts, updateBytes } from './replication-context.ts';
+import type { ReplicationPeer, ReplicationStart } from './replication-peer.ts';
+import type { HeldStream } from './held-stream.ts';
 
 /**
  * Timeout for a follower that no other node can replace. A new session would need more round trips and syncs than the

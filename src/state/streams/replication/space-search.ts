@@ -1,7 +1,7 @@
-import { replicasOfTerm } from '../machine/term-history.js';
-import type { ReplicationParts } from './replication-context.js';
-import { isDiskError, isDiskFull } from './disk-monitor.js';
-import type { HeldStream } from './held-stream.js';
+import { replicasOfTerm } from '../machine/term-history.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import { isDiskError, isDiskFull } from './disk-monitor.ts';
+import type { HeldStream } from './held-stream.ts';
 
 /**
  * Lifetime of a search result. The log calls `mayDrop` every 5 seconds while its disk is nearly full, so one result

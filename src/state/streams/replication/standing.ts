@@ -4,10 +4,10 @@
  * the final decision. A _term_ is a period with one leader and the same followers, so the nodes of the last term may
  * have the newest records. A record is _confirmed_ when all in-sync replicas have it.
  */
-import type { Logger } from '../../../base/logger.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { HeldRow, HeldStream } from './held-stream.js';
-import type { OtherReplicas } from './other-replicas.js';
+import type { Logger } from '../../../base/logger.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { HeldRow, HeldStream } from './held-stream.ts';
+import type { OtherReplicas } from './other-replicas.ts';
 
 /** A replica's knowledge of its own state. */
 export interface Standing {

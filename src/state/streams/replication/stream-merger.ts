@@ -1,12 +1,12 @@
-import { readRetained } from '../../../io/storage/hidden-records.js';
-import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
-import { readRecordHead } from '../machine/record-head.js';
-import { SequenceRuns } from '../machine/sequence-runs.js';
-import { findTerm, type Term } from '../machine/term-history.js';
-import type { BatchOrigin, Log, NewBatch, RecordBatch } from '../../../io/storage/log.js';
-import { scanLog } from '../reading/log-scan.js';
-import type { IndexOwner } from '../capacity/index-table.js';
-import { RecentIds } from '../stream-index.js';
+import { readRetained } from '../../../io/storage/hidden-records.ts';
+import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.ts';
+import { readRecordHead } from '../machine/record-head.ts';
+import { SequenceRuns } from '../machine/sequence-runs.ts';
+import { findTerm, type Term } from '../machine/term-history.ts';
+import type { BatchOrigin, Log, NewBatch, RecordBatch } from '../../../io/storage/log.ts';
+import { scanLog } from '../reading/log-scan.ts';
+import type { IndexOwner } from '../capacity/index-table.ts';
+import { RecentIds } from '../stream-index.ts';
 
 /**
  * Deduplicates a merge on the leader. After a network partition, a returning replica submits its records from `fork`

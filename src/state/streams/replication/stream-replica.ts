@@ -1,13 +1,13 @@
-import { invariant } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import { classifyFailure } from '../../../base/failures.js';
-import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
-import { addTerm, findFork, restoreLostTerms, type Candidate } from '../machine/term-history.js';
-import type { StreamDefinition } from '../api.js';
-import { partitionOf } from '../replication-settings.js';
-import { isSpare, type StreamPlace } from '../stream-directory.js';
-import { ReplicatedLeader } from './replicated-leader.js';
-import { type ReplicationParts, updateBytes } from './replication-context.js';
+import { invariant } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { classifyFailure } from '../../../base/failures.ts';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.ts';
+import { addTerm, findFork, restoreLostTerms, type Candidate } from '../machine/term-history.ts';
+import type { StreamDefinition } from '../api.ts';
+import { partitionOf } from '../replication-settings.ts';
+import { isSpare, type StreamPlace } from '../stream-directory.ts';
+import { ReplicatedLeader } from './replicated-leader.ts';
+import { type ReplicationParts, updateBytes } from './replication-context.ts';
 import type {
   CheckedRange,
   ReplicationRequest,
@@ -20,19 +20,19 @@ import type {
   Removal,
   RemovalNote,
   StandbyRequest,
-} from './replication-peer.js';
-import { idleMs } from './replication-policy.js';
-import type { SequenceRange } from './corruption.js';
-import { BackgroundCheck, SuccessorCheck } from './corruption-checks.js';
-import { isDiskError, isDiskFull } from './disk-monitor.js';
-import { rowChangesForDefinition, type HeldRow, HeldStream } from './held-stream.js';
-import { logDisagreement } from './log-disagreement.js';
-import { queryOtherReplicas } from './other-replicas.js';
-import { Standby } from './recording-handover.js';
-import { selectBestTombstones, type RemovedStreams } from './removed-streams.js';
-import { isNextLeader, isReplaceableFollower, mayMissRecords, shouldDepose, type Standing } from './standing.js';
-import { type FoundEntry, StrictEntry, type ElectionResult } from './strict-entry.js';
-import { discardTail } from './tail.js';
+} from './replication-peer.ts';
+import { idleMs } from './replication-policy.ts';
+import type { SequenceRange } from './corruption.ts';
+import { BackgroundCheck, SuccessorCheck } from './corruption-checks.ts';
+import { isDiskError, isDiskFull } from './disk-monitor.ts';
+import { rowChangesForDefinition, type HeldRow, HeldStream } from './held-stream.ts';
+import { logDisagreement } from './log-disagreement.ts';
+import { queryOtherReplicas } from './other-replicas.ts';
+import { Standby } from './recording-handover.ts';
+import { selectBestTombstones, type RemovedStreams } from './removed-streams.ts';
+import { isNextLeader, isReplaceableFollower, mayMissRecords, shouldDepose, type Standing } from './standing.ts';
+import { type FoundEntry, StrictEntry, type ElectionResult } from './strict-entry.ts';
+import { discardTail } from './tail.ts';
 
 /** How long a node that may be missing records waits for the other nodes of its last term before it takes over. */
 const partnerWaitMs = 10_000;

@@ -1,13 +1,13 @@
-import { invariant } from '../../../base/assert.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { largeClusterNodes } from '../../placement/api/degraded-nodes.js';
-import { lostNodePath } from '../../registry/api/lost-nodes.js';
-import { strictStreamsPath } from '../api/strict-replicas.js';
-import { replicasOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
-import type { ReplicationParts } from './replication-context.js';
-import type { SequenceRange } from './corruption.js';
-import type { HeldRow } from './held-stream.js';
-import type { OtherReplicas } from './other-replicas.js';
+import { invariant } from '../../../base/assert.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { largeClusterNodes } from '../../placement/api/degraded-nodes.ts';
+import { lostNodePath } from '../../registry/api/lost-nodes.ts';
+import { strictStreamsPath } from '../api/strict-replicas.ts';
+import { replicasOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.ts';
+import type { ReplicationParts } from './replication-context.ts';
+import type { SequenceRange } from './corruption.ts';
+import type { HeldRow } from './held-stream.ts';
+import type { OtherReplicas } from './other-replicas.ts';
 
 /** The registry entry of a strict stream; see docs/reference/formats.md. */
 interface Entry {

@@ -3,14 +3,14 @@
  * differs from the leader's. The replica must truncate them before it can follow. If a writer may have got a receipt
  * for them, it first submits them to the leader, which appends them with new sequences.
  */
-import { invariant } from '../../../base/assert.js';
-import { syncOf } from '../replication-settings.js';
-import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.js';
-import { type ReplicationParts, updateBytes } from './replication-context.js';
-import type { LeaderStatus } from './replication-peer.js';
-import type { HeldRow, HeldStream } from './held-stream.js';
-import { isSameStream } from './other-replicas.js';
-import type { StrictEntry } from './strict-entry.js';
+import { invariant } from '../../../base/assert.ts';
+import { syncOf } from '../replication-settings.ts';
+import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.ts';
+import { type ReplicationParts, updateBytes } from './replication-context.ts';
+import type { LeaderStatus } from './replication-peer.ts';
+import type { HeldRow, HeldStream } from './held-stream.ts';
+import { isSameStream } from './other-replicas.ts';
+import type { StrictEntry } from './strict-entry.ts';
 
 /** The log message for each kind of tail. */
 const tailMessages = {

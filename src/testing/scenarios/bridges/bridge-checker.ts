@@ -2,8 +2,8 @@
  * The checks of the `bridge` simulation scenario, in which a bridge forwards events to external MQTT servers during
  * faults.
  */
-import type { BridgeCounters } from '../../../features/bridges/api.js';
-import type { Arrival } from './sim-target.js';
+import type { BridgeCounters } from '../../../features/bridges/api.ts';
+import type { Arrival } from './sim-target.ts';
 
 /**
  * Checks that no counter of a bridge is negative, and that each message that it has accepted (`taken`) is counted

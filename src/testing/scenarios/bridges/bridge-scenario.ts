@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { BridgeInfo } from '../../../features/bridges/api.js';
-import { MemoryRegistry } from '../../memory-registry.js';
-import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { addsUp, findArrivalViolations } from './bridge-checker.js';
-import { type Arrival, SimTarget, targetFaults } from './sim-target.js';
-import { ChaosRun } from '../../chaos-run.js';
-import { pickRandom } from '../../../base/random.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { BridgeInfo } from '../../../features/bridges/api.ts';
+import { MemoryRegistry } from '../../memory-registry.ts';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
+import { addsUp, findArrivalViolations } from './bridge-checker.ts';
+import { type Arrival, SimTarget, targetFaults } from './sim-target.ts';
+import { ChaosRun } from '../../chaos-run.ts';
+import { pickRandom } from '../../../base/random.ts';
 
 /**
  * Simulates a bridge that queues events on disk and forwards them to one of three external MQTT servers (the targets),

@@ -6,8 +6,8 @@ import {
   type Packet,
   parser,
 } from 'mqtt-packet';
-import type { Connection } from '../../../io/transport/connections.js';
-import type { SimCluster } from '../../sim-cluster.js';
+import type { Connection } from '../../../io/transport/connections.ts';
+import type { SimCluster } from '../../sim-cluster.ts';
 
 /**
  * The ways in which a server can be down. `killed` refuses TCP connections, and `unreachable` drops all packets.

@@ -1,7 +1,7 @@
-import { findRandom, type Random } from '../../../base/random.js';
-import type { SimCluster } from '../../sim-cluster.js';
-import { findWillViolations } from './sessions-checker.js';
-import { SimMqttClient } from './sim-mqtt-client.js';
+import { findRandom, type Random } from '../../../base/random.ts';
+import type { SimCluster } from '../../sim-cluster.ts';
+import { findWillViolations } from './sessions-checker.ts';
+import { SimMqttClient } from './sim-mqtt-client.ts';
 
 /**
  * The MQTT clients with which the `sessions` simulation scenario checks two orderings of the broker. A device's will,

@@ -1,19 +1,19 @@
-import { after } from '../../../base/clock.js';
-import { isBytes } from '../../../base/data.js';
-import { findRandom, type Random } from '../../../base/random.js';
-import { bytesToText } from '../../../base/text.js';
-import { type SimCluster, withReplication } from '../../sim-cluster.js';
-import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { mergedMs } from '../../../features/broker/machine/slot/slot-gaps.js';
-import { OrderClients } from './order-clients.js';
+import { after } from '../../../base/clock.ts';
+import { isBytes } from '../../../base/data.ts';
+import { findRandom, type Random } from '../../../base/random.ts';
+import { bytesToText } from '../../../base/text.ts';
+import { type SimCluster, withReplication } from '../../sim-cluster.ts';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { mergedMs } from '../../../features/broker/machine/slot/slot-gaps.ts';
+import { OrderClients } from './order-clients.ts';
 import {
   findClientViolations,
   findDeliveryViolations,
   findRetainedViolations,
   type SentMessage,
-} from './sessions-checker.js';
-import { SimBrokers } from './sim-brokers.js';
-import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
+} from './sessions-checker.ts';
+import { SimBrokers } from './sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.ts';
 
 /**
  * MQTT clients that roam between three brokers while these fail. One run in four uses replication, and then no failure

@@ -1,23 +1,23 @@
-import { Revocations } from '../../../cluster/access/revocations.js';
-import type { Login } from '../../../features/broker/access/admitted.js';
-import { ClientGate } from '../../../features/broker/access/client-gate.js';
-import { Broker } from '../../../features/broker/broker.js';
-import { createBrokerCounters } from '../../../features/broker/broker-counters.js';
-import { type BrokerLimits, brokerLimits } from '../../../features/broker/options.js';
-import { assert } from '../../../base/assert.js';
-import { MqttServer } from '../../../features/broker/gateway/mqtt-server.js';
-import { serveBroker } from '../../../features/broker/broker-service.js';
-import { otherNodesOf } from '../../../features/broker/cluster/other-nodes.js';
-import type { BrokerDevices } from '../../../features/broker/devices/device-view.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import { healthOf } from '../../../host/node-health.js';
-import { replicationFactorOf } from '../../../host/replication-factor.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
-import type { Placement, RoleInfo } from '../../../state/placement/api.js';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import { SimCluster } from '../../sim-cluster.js';
-import { read } from '../../../config/read.js';
-import { brokerMetrics } from '../../../features/broker/broker-metrics.js';
+import { Revocations } from '../../../cluster/access/revocations.ts';
+import type { Login } from '../../../features/broker/access/admitted.ts';
+import { ClientGate } from '../../../features/broker/access/client-gate.ts';
+import { Broker } from '../../../features/broker/broker.ts';
+import { createBrokerCounters } from '../../../features/broker/broker-counters.ts';
+import { type BrokerLimits, brokerLimits } from '../../../features/broker/options.ts';
+import { assert } from '../../../base/assert.ts';
+import { MqttServer } from '../../../features/broker/gateway/mqtt-server.ts';
+import { serveBroker } from '../../../features/broker/broker-service.ts';
+import { otherNodesOf } from '../../../features/broker/cluster/other-nodes.ts';
+import type { BrokerDevices } from '../../../features/broker/devices/device-view.ts';
+import type { ClusterNode } from '../../../node/cluster-node.ts';
+import { healthOf } from '../../../host/node-health.ts';
+import { replicationFactorOf } from '../../../host/replication-factor.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
+import type { Placement, RoleInfo } from '../../../state/placement/api.ts';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { SimCluster } from '../../sim-cluster.ts';
+import { read } from '../../../config/read.ts';
+import { brokerMetrics } from '../../../features/broker/broker-metrics.ts';
 
 /**
  * A simulated cluster for tests of the MQTT broker: whole nodes, each with a broker on port 1883. The brokers hash

@@ -8,8 +8,8 @@ import {
   parser,
   type QoS,
 } from 'mqtt-packet';
-import type { Connection } from '../../../io/transport/connections.js';
-import type { SimCluster } from '../../sim-cluster.js';
+import type { Connection } from '../../../io/transport/connections.ts';
+import type { SimCluster } from '../../sim-cluster.ts';
 
 /** How a simulated client connects. It has a persistent session, unless `clean` is true. */
 export interface SimClientOptions extends Partial<IConnectPacket> {

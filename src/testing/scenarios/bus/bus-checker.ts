@@ -1,5 +1,5 @@
-import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../base/topic.js';
-import type { BusEvent, Gap, Receipt } from '../../../cluster/bus/api.js';
+import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../base/topic.ts';
+import type { BusEvent, Gap, Receipt } from '../../../cluster/bus/api.ts';
 
 /**
  * The value of a test event, which identifies it. `life` names the process of its publisher, as `NODE@EPOCH`, and

@@ -1,18 +1,18 @@
-import { silentLogger } from '../../../base/logger.js';
-import { findRandom, pickRandom, type Random } from '../../../base/random.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { createClusterBus, type ClusterBus } from '../../../cluster/bus/cluster/create-cluster-bus.js';
-import { SharedTables } from '../../../cluster/table/shared-tables.js';
-import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
-import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { MemoryLinks, type MemoryNode } from '../../memory-links.js';
-import { Simulator } from '../../simulator.js';
-import { BusChecker } from './bus-checker.js';
-import { everyTopic, knownLanes, linkedGenerations } from './event-views.js';
-import { findInterestErrors } from './interest-checker.js';
-import { RandomSubscriptions } from './random-subscriptions.js';
-import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { must } from '../../../base/assert.js';
+import { silentLogger } from '../../../base/logger.ts';
+import { findRandom, pickRandom, type Random } from '../../../base/random.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { createClusterBus, type ClusterBus } from '../../../cluster/bus/cluster/create-cluster-bus.ts';
+import { SharedTables } from '../../../cluster/table/shared-tables.ts';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
+import { noMetrics } from '../../../io/metrics/no-metrics.ts';
+import { MemoryLinks, type MemoryNode } from '../../memory-links.ts';
+import { Simulator } from '../../simulator.ts';
+import { BusChecker } from './bus-checker.ts';
+import { everyTopic, knownLanes, linkedGenerations } from './event-views.ts';
+import { findInterestErrors } from './interest-checker.ts';
+import { RandomSubscriptions } from './random-subscriptions.ts';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { must } from '../../../base/assert.ts';
 
 /**
  * The buses of several nodes on in-memory links, with a random workload and random faults: publishing, subscribing,

@@ -1,11 +1,11 @@
-import { sleep } from '../../../base/time/waiting.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import type { BusSubscription } from '../../../cluster/bus/api.js';
-import type { BusChecker } from './bus-checker.js';
-import type { CheckedMember, GroupChecker } from './group-checker.js';
-import type { Interest } from './interest-checker.js';
-import { RandomSubscriptions, type SubscriptionSettings } from './random-subscriptions.js';
-import { everyTopic, linkedTo } from './event-views.js';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { ClusterNode } from '../../../node/cluster-node.ts';
+import type { BusSubscription } from '../../../cluster/bus/api.ts';
+import type { BusChecker } from './bus-checker.ts';
+import type { CheckedMember, GroupChecker } from './group-checker.ts';
+import type { Interest } from './interest-checker.ts';
+import { RandomSubscriptions, type SubscriptionSettings } from './random-subscriptions.ts';
+import { everyTopic, linkedTo } from './event-views.ts';
 
 /**
  * The state that the `events` simulation scenario keeps for one generation of a node, which is one process from its

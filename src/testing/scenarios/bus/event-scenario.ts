@@ -1,15 +1,15 @@
-import { must } from '../../../base/assert.js';
-import { findRandom, pickRandom, type Random } from '../../../base/random.js';
-import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../../../cluster/bus/api.js';
-import { BusChecker, GapLog, type MarkedValue } from './bus-checker.js';
-import { EventNode, isQuiet, listInterests, LossLog } from './event-node.js';
-import { everyTopic, knownLanes } from './event-views.js';
-import { GroupChecker } from './group-checker.js';
-import { findInterestErrors } from './interest-checker.js';
-import { RequestChecker } from './request-checker.js';
-import { SimCluster } from '../../sim-cluster.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import type { SubscriptionSettings } from './random-subscriptions.js';
+import { must } from '../../../base/assert.ts';
+import { findRandom, pickRandom, type Random } from '../../../base/random.ts';
+import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../../../cluster/bus/api.ts';
+import { BusChecker, GapLog, type MarkedValue } from './bus-checker.ts';
+import { EventNode, isQuiet, listInterests, LossLog } from './event-node.ts';
+import { everyTopic, knownLanes } from './event-views.ts';
+import { GroupChecker } from './group-checker.ts';
+import { findInterestErrors } from './interest-checker.ts';
+import { RequestChecker } from './request-checker.ts';
+import { SimCluster } from '../../sim-cluster.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import type { SubscriptionSettings } from './random-subscriptions.ts';
 
 /**
  * Simulates the event bus of whole nodes under faults, followed by a quiet period. No event may arrive twice, without a

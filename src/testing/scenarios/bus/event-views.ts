@@ -2,9 +2,9 @@
  * Reads a bus's routing state for the `bus` and `events` simulation scenarios, whose checkers only expect an event
  * where its publisher knew of a subscriber. A generation is one process of a node, written as `NODE@EPOCH`.
  */
-import { groupStrategies } from '../../../cluster/bus/api.js';
-import type { BusLinkInfo } from '../../../cluster/bus/link-info.js';
-import type { EventBus } from '../../../cluster/bus/event-bus.js';
+import { groupStrategies } from '../../../cluster/bus/api.ts';
+import type { BusLinkInfo } from '../../../cluster/bus/link-info.ts';
+import type { EventBus } from '../../../cluster/bus/event-bus.ts';
 
 /** The topics that events are published on. */
 export const everyTopic: readonly string[] = ['/a', '/a/b', '/a/c', '/b/a', '/b/a/c', '/c/b/a', '/c/d', '/d'];

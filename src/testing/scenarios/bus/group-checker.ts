@@ -1,6 +1,6 @@
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import type { BusLinkInfo } from '../../../cluster/bus/link-info.js';
-import { type MarkedValue, eventIdOf } from './bus-checker.js';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import type { BusLinkInfo } from '../../../cluster/bus/link-info.ts';
+import { type MarkedValue, eventIdOf } from './bus-checker.ts';
 
 /** A member of a group, as the checker sees it. */
 export interface CheckedMember {

@@ -1,6 +1,6 @@
-import { findRandom, pickRandom, type Random } from '../../../base/random.js';
-import type { BusApi, BusSubscription, OverflowPolicy } from '../../../cluster/bus/api.js';
-import type { BusChecker, CheckedSubscription } from './bus-checker.js';
+import { findRandom, pickRandom, type Random } from '../../../base/random.ts';
+import type { BusApi, BusSubscription, OverflowPolicy } from '../../../cluster/bus/api.ts';
+import type { BusChecker, CheckedSubscription } from './bus-checker.ts';
 
 /** A subscription and the checker's model of it. */
 export interface RandomSubscription {

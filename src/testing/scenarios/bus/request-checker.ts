@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../base/errors.js';
+import { ClusterError } from '../../../base/errors.ts';
 
 /** Longest allowed delay between a promise's deadline and its settling, not counting stalls of its machine. */
 const lateMaxMs = 1000;

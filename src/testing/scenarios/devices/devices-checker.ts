@@ -3,7 +3,7 @@
  * to them. The result of each command must match what really happened at the device. Watchers (callers of
  * `devices.watch`) and the stored device records must end with the true online state.
  */
-import type { DeviceStatus } from '../../../features/devices/api.js';
+import type { DeviceStatus } from '../../../features/devices/api.ts';
 
 /** The result of a command, together with what actually happened during it. */
 export interface ObservedCommand {

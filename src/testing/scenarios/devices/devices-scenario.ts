@@ -1,18 +1,18 @@
-import { errorText, readField } from '../../../base/errors.js';
-import { pickRandom, type Random } from '../../../base/random.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
-import type { DeviceStatus } from '../../../features/devices/api.js';
-import { SimCluster, withReplication } from '../../sim-cluster.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { errorText, readField } from '../../../base/errors.ts';
+import { pickRandom, type Random } from '../../../base/random.ts';
+import type { ClusterNode } from '../../../node/cluster-node.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
+import type { DeviceStatus } from '../../../features/devices/api.ts';
+import { SimCluster, withReplication } from '../../sim-cluster.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
 import {
   type ObservedCommand,
   findCommandError,
   findFlickerErrors,
   findRecordErrors,
   findWatchErrors,
-} from './devices-checker.js';
-import { type SimDevice, SimFleet } from './sim-fleet.js';
+} from './devices-checker.ts';
+import { type SimDevice, SimFleet } from './sim-fleet.ts';
 
 /**
  * Simulates devices that connect, disconnect, move and receive commands while nodes are killed, stopped, restarted and

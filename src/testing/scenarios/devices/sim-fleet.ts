@@ -1,15 +1,15 @@
-import { must } from '../../../base/assert.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError, readField } from '../../../base/errors.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import { DeviceGateway } from '../../../features/devices/gateway/device-gateway.js';
-import { JsonProtocol } from '../../../features/devices/gateway/json-protocol.js';
-import { requestHandlersOf } from '../../../features/devices/gateway/request-handlers.js';
-import { SessionTable } from '../../../features/devices/session/session-table.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import { productsOf } from '../../../features/devices/api/node-products.js';
-import { loadDevices } from '../../../features/devices/api/directory.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
+import { must } from '../../../base/assert.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { DeviceGateway } from '../../../features/devices/gateway/device-gateway.ts';
+import { JsonProtocol } from '../../../features/devices/gateway/json-protocol.ts';
+import { requestHandlersOf } from '../../../features/devices/gateway/request-handlers.ts';
+import { SessionTable } from '../../../features/devices/session/session-table.ts';
+import type { ClusterNode } from '../../../node/cluster-node.ts';
+import { productsOf } from '../../../features/devices/api/node-products.ts';
+import { loadDevices } from '../../../features/devices/api/directory.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
 import type {
   DisconnectReason,
   DeviceClient,
@@ -17,9 +17,9 @@ import type {
   DeviceProtocol,
   NetworkComponent,
   TransportMessage,
-} from '../../../features/devices/api/device.js';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import type { SimCluster } from '../../sim-cluster.js';
+} from '../../../features/devices/api/device.ts';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import type { SimCluster } from '../../sim-cluster.ts';
 
 /** Creates a JSON protocol that takes the time of a report from its property `ts`. */
 export function createTimedProtocol(): DeviceProtocol {

@@ -1,4 +1,4 @@
-import type { StreamEvent } from '../../../state/streams/api.js';
+import type { StreamEvent } from '../../../state/streams/api.ts';
 
 /**
  * The checker of the `edge` simulation scenario. An edge is a remote node that stores records in its own stream and

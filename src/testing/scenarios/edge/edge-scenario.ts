@@ -1,10 +1,10 @@
-import { pickRandom } from '../../../base/random.js';
-import { healthyDisk } from '../../sim-disk.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
-import type { EventStream, StreamEvent, StreamRetention } from '../../../state/streams/api.js';
-import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { EdgeChecker } from './edge-checker.js';
-import { ChaosRun } from '../../chaos-run.js';
+import { pickRandom } from '../../../base/random.ts';
+import { healthyDisk } from '../../sim-disk.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
+import type { EventStream, StreamEvent, StreamRetention } from '../../../state/streams/api.ts';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
+import { EdgeChecker } from './edge-checker.ts';
+import { ChaosRun } from '../../chaos-run.ts';
 
 /**
  * Simulates edges, which are remote nodes that store records in a local stream and forward them to a central cluster,

@@ -2,7 +2,7 @@
  * The checks of the `history` simulation scenario. A history is the time-series store of device data. A reading is a
  * value that was written to it, a point is one that a query returns, and a summary is an aggregate over a time range.
  */
-import type { HistoryPoint } from '../../../features/history/api.js';
+import type { HistoryPoint } from '../../../features/history/api.ts';
 
 /** A report with the single property `n`. Each pair of device and time is unique. */
 export interface SentReading {

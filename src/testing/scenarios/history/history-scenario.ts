@@ -1,16 +1,16 @@
-import { readField } from '../../../base/errors.js';
-import { pickRandom } from '../../../base/random.js';
-import { every } from '../../../base/time/every.js';
-import { healthyDisk } from '../../sim-disk.js';
-import { ChaosRun } from '../../chaos-run.js';
-import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
-import { withReplication } from '../../sim-cluster.js';
-import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import type { HistoryPoint } from '../../../features/history/api.js';
-import { dayMs } from '../../../features/history/embedded/machine/manifest.js';
-import type { HistoryStore } from '../../../features/history/history-store.js';
-import { findHistoryErrors, type SeenHistory } from './history-checker.js';
-import { neverCancelled, runSimPartitions, SimHistoryCounts } from './sim-history.js';
+import { readField } from '../../../base/errors.ts';
+import { pickRandom } from '../../../base/random.ts';
+import { every } from '../../../base/time/every.ts';
+import { healthyDisk } from '../../sim-disk.ts';
+import { ChaosRun } from '../../chaos-run.ts';
+import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.ts';
+import { withReplication } from '../../sim-cluster.ts';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
+import type { HistoryPoint } from '../../../features/history/api.ts';
+import { dayMs } from '../../../features/history/embedded/machine/manifest.ts';
+import type { HistoryStore } from '../../../features/history/history-store.ts';
+import { findHistoryErrors, type SeenHistory } from './history-checker.ts';
+import { neverCancelled, runSimPartitions, SimHistoryCounts } from './sim-history.ts';
 
 /**
  * Simulates the embedded history, which is the built-in time-series store for the values that devices report

@@ -2,19 +2,19 @@
  * Helpers for scenarios and tests that run the embedded history on a simulated node. The embedded history is the
  * built-in time-series store for the values that devices report.
  */
-import { CancelSource, type CancelToken } from '../../../base/cancel.js';
-import { hostOf } from '../../../host/host-of.js';
-import type { HostNode } from '../../../host/host-node.js';
-import type { Counter, Gauge, Histogram, Metrics } from '../../../io/metrics/api.js';
-import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import type { EmbeddedSettings } from '../../../features/history/embedded/embedded-settings.js';
-import { dayMs } from '../../../features/history/embedded/machine/manifest.js';
-import { runEmbeddedStore, type RunningEmbeddedStore } from '../../../features/history/embedded/run-embedded-store.js';
-import { type RunningPartitions, runPartitions } from '../../../features/history/embedded/run-partitions.js';
-import type { StoreSizes } from '../../../features/history/embedded/store-sizes.js';
-import { HistoryIntake } from '../../../features/history/intake/history-intake.js';
-import { historyTopics } from '../../../features/history/intake/history-topics.js';
-import { defaultInboxBytes } from '../../../features/history/options.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.ts';
+import { hostOf } from '../../../host/host-of.ts';
+import type { HostNode } from '../../../host/host-node.ts';
+import type { Counter, Gauge, Histogram, Metrics } from '../../../io/metrics/api.ts';
+import { noMetrics } from '../../../io/metrics/no-metrics.ts';
+import type { EmbeddedSettings } from '../../../features/history/embedded/embedded-settings.ts';
+import { dayMs } from '../../../features/history/embedded/machine/manifest.ts';
+import { runEmbeddedStore, type RunningEmbeddedStore } from '../../../features/history/embedded/run-embedded-store.ts';
+import { type RunningPartitions, runPartitions } from '../../../features/history/embedded/run-partitions.ts';
+import type { StoreSizes } from '../../../features/history/embedded/store-sizes.ts';
+import { HistoryIntake } from '../../../features/history/intake/history-intake.ts';
+import { historyTopics } from '../../../features/history/intake/history-topics.ts';
+import { defaultInboxBytes } from '../../../features/history/options.ts';
 
 /** Store sizes so small that a few hundred reports cause flushes, merges and moves. */
 export const smallSizes: StoreSizes = {

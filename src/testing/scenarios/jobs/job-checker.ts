@@ -1,4 +1,4 @@
-import type { JobRun, JobStatus } from '../../../features/jobs/api.js';
+import type { JobRun, JobStatus } from '../../../features/jobs/api.ts';
 
 /** The fields of an attempt that the checker reads. `isHeld` is read when the next attempt begins. */
 export type CheckedAttempt = Pick<JobRun, 'id' | 'attempt' | 'token' | 'isHeld'>;

@@ -1,16 +1,16 @@
-import { ClusterError } from '../../../base/errors.js';
-import type { Random } from '../../../base/random.js';
-import { sleep } from '../../../base/time/waiting.js';
-import { retryUntilAborted } from '../../../state/registry/client/retry-until-aborted.js';
-import type { DefinedJob, JobRun } from '../../../features/jobs/api.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import type { RegistryBackend, RegistryContext } from '../../../state/registry/api/registry-backend.js';
-import { SimCluster } from '../../sim-cluster.js';
-import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import type { Simulator } from '../../simulator.js';
-import { MemoryRegistry } from '../../memory-registry.js';
-import { JobPaths } from '../../../features/jobs/job-records.js';
-import { JobChecker } from './job-checker.js';
+import { ClusterError } from '../../../base/errors.ts';
+import type { Random } from '../../../base/random.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import { retryUntilAborted } from '../../../state/registry/client/retry-until-aborted.ts';
+import type { DefinedJob, JobRun } from '../../../features/jobs/api.ts';
+import type { ClusterNode } from '../../../node/cluster-node.ts';
+import type { RegistryBackend, RegistryContext } from '../../../state/registry/api/registry-backend.ts';
+import { SimCluster } from '../../sim-cluster.ts';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import type { Simulator } from '../../simulator.ts';
+import { MemoryRegistry } from '../../memory-registry.ts';
+import { JobPaths } from '../../../features/jobs/job-records.ts';
+import { JobChecker } from './job-checker.ts';
 
 /**
  * Simulates three worker nodes that execute the runs of one job (a run is one execution, with its retries), while they

@@ -1,6 +1,6 @@
-import type { Member, MemberEvent, MemberStatus } from '../../../cluster/membership/api.js';
-import { MembershipTruth } from './membership-truth.js';
-import type { WatchedMembership } from './watched-membership.js';
+import type { Member, MemberEvent, MemberStatus } from '../../../cluster/membership/api.ts';
+import { MembershipTruth } from './membership-truth.ts';
+import type { WatchedMembership } from './watched-membership.ts';
 
 /** The name of an invariant. The checker counts how often it checks each one. */
 export type MembershipRule =

@@ -1,5 +1,5 @@
-import type { Random } from '../../../base/random.js';
-import type { EdgeFaults } from '../../sim-network-faults.js';
+import type { Random } from '../../../base/random.ts';
+import type { EdgeFaults } from '../../sim-network-faults.ts';
 
 /**
  * The kinds of faults and changes that a run can inject. `cut` blocks one direction between two machines. `stall`,

@@ -1,14 +1,14 @@
-import { after, type CancelTimer } from '../../../base/clock.js';
-import { findRandom, type Random } from '../../../base/random.js';
-import { resolveSwimOptions, type SwimOptions } from '../../../cluster/membership/machine/swim-options.js';
-import { suspicionTimes } from '../../../cluster/membership/machine/suspicion.js';
-import type { LinkEvidence } from '../../../cluster/membership/api.js';
-import { addCount, type SimOutcome, toOutcome } from '../../sim-scenario.js';
-import { quietEdge } from '../../sim-network-faults.js';
-import { MembershipChecker, type MembershipRule, membershipRules } from './membership-checker.js';
-import { type Disturbance, drawPlan, type MembershipPlan } from './membership-plan.js';
-import { SimMembers } from './sim-members.js';
-import { type WatchedMembership, watchedOf } from './watched-membership.js';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import { findRandom, type Random } from '../../../base/random.ts';
+import { resolveSwimOptions, type SwimOptions } from '../../../cluster/membership/machine/swim-options.ts';
+import { suspicionTimes } from '../../../cluster/membership/machine/suspicion.ts';
+import type { LinkEvidence } from '../../../cluster/membership/api.ts';
+import { addCount, type SimOutcome, toOutcome } from '../../sim-scenario.ts';
+import { quietEdge } from '../../sim-network-faults.ts';
+import { MembershipChecker, type MembershipRule, membershipRules } from './membership-checker.ts';
+import { type Disturbance, drawPlan, type MembershipPlan } from './membership-plan.ts';
+import { SimMembers } from './sim-members.ts';
+import { type WatchedMembership, watchedOf } from './watched-membership.ts';
 
 /** Options of a run besides its seed. */
 export interface MembershipRunOptions {

@@ -1,5 +1,5 @@
-import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { MembershipRun } from './membership-run.js';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
+import { MembershipRun } from './membership-run.ts';
 
 /**
  * Tests membership alone, with random disturbances followed by a fault-free period. Each running node must then list

@@ -1,6 +1,6 @@
-import { hashBytes } from '../../../base/hash.js';
-import type { Member } from '../../../cluster/membership/api.js';
-import type { WatchedMembership } from './watched-membership.js';
+import { hashBytes } from '../../../base/hash.ts';
+import type { Member } from '../../../cluster/membership/api.ts';
+import type { WatchedMembership } from './watched-membership.ts';
 
 /** The metadata that a member announced about itself, valid from `incarnation` on. */
 interface Statement {

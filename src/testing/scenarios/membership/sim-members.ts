@@ -1,16 +1,16 @@
-import { addressToText } from '../../../base/address.js';
-import { must } from '../../../base/assert.js';
-import type { SwimMembershipOptions } from '../../../cluster/membership/membership-options.js';
-import { SwimMembership } from '../../../cluster/membership/swim-membership.js';
-import type { SwimMembershipDeps } from '../../../cluster/membership/swim-setup.js';
-import { MemberCatalogue } from '../../../cluster/membership/machine/catalogue.js';
-import { NodeCipher } from '../../../io/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../../io/nodejs/node-secrets.js';
-import type { DatagramSocket } from '../../../io/transport/datagrams.js';
-import type { MemberEvent } from '../../../cluster/membership/api.js';
-import { SimNetwork } from '../../sim-network.js';
-import type { SimHostOptions } from '../../simulator-host.js';
-import { Simulator } from '../../simulator.js';
+import { addressToText } from '../../../base/address.ts';
+import { must } from '../../../base/assert.ts';
+import type { SwimMembershipOptions } from '../../../cluster/membership/membership-options.ts';
+import { SwimMembership } from '../../../cluster/membership/swim-membership.ts';
+import type { SwimMembershipDeps } from '../../../cluster/membership/swim-setup.ts';
+import { MemberCatalogue } from '../../../cluster/membership/machine/catalogue.ts';
+import { NodeCipher } from '../../../io/nodejs/node-cipher.ts';
+import { NodeSecrets } from '../../../io/nodejs/node-secrets.ts';
+import type { DatagramSocket } from '../../../io/transport/datagrams.ts';
+import type { MemberEvent } from '../../../cluster/membership/api.ts';
+import { SimNetwork } from '../../sim-network.ts';
+import type { SimHostOptions } from '../../simulator-host.ts';
+import { Simulator } from '../../simulator.ts';
 
 export interface SimMembersOptions {
   readonly seed: number;

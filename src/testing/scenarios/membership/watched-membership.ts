@@ -1,5 +1,5 @@
-import type { SwimMembership } from '../../../cluster/membership/swim-membership.js';
-import type { Member, MemberEvent } from '../../../cluster/membership/api.js';
+import type { SwimMembership } from '../../../cluster/membership/swim-membership.ts';
+import type { Member, MemberEvent } from '../../../cluster/membership/api.ts';
 
 /**
  * What `MembershipChecker` reads from the SWIM membership of one node process in a simulation. Tests substitute a

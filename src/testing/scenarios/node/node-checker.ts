@@ -2,7 +2,7 @@
  * The final checks of the `nodes` simulation scenario, made after all faults have ended. `names` lists all nodes of the
  * cluster, and each function returns one sentence for each violation.
  */
-import type { Member } from '../../../cluster/membership/api.js';
+import type { Member } from '../../../cluster/membership/api.ts';
 
 /** One node's member list after all faults have ended. */
 export interface NodeView {

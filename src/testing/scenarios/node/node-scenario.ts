@@ -1,10 +1,10 @@
-import { call, defineService, type MethodDefinition, type ServiceContract } from '../../../cluster/rpc/contract.js';
-import { pickRandom } from '../../../base/random.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
-import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { ChaosRun } from '../../chaos-run.js';
-import { findEventErrors, findInstanceErrors, findViewErrors } from './node-checker.js';
+import { call, defineService, type MethodDefinition, type ServiceContract } from '../../../cluster/rpc/contract.ts';
+import { pickRandom } from '../../../base/random.ts';
+import type { ClusterNode } from '../../../node/cluster-node.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
+import { ChaosRun } from '../../chaos-run.ts';
+import { findEventErrors, findInstanceErrors, findViewErrors } from './node-checker.ts';
 
 /**
  * Runs complete nodes under faults, followed by a fault-free period. All nodes must then see the same members, be able

@@ -4,15 +4,15 @@
  * an owner and followers that hold its replicas. A strict role never has two owners for a slot, while a non-strict one
  * continues on both sides of a partition and merges the records afterwards.
  */
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { pickRandom, type Random } from '../../../base/random.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { CallResult, OwnedCall, PlacedRole, Placement, RoleInfo } from '../../../state/placement/api.js';
-import { MemoryRegistry } from '../../memory-registry.js';
-import { SimCluster } from '../../sim-cluster.js';
-import { PlacementChecker } from './placement-checker.js';
-import { addCount } from '../../sim-scenario.js';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { pickRandom, type Random } from '../../../base/random.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { CallResult, OwnedCall, PlacedRole, Placement, RoleInfo } from '../../../state/placement/api.ts';
+import { MemoryRegistry } from '../../memory-registry.ts';
+import { SimCluster } from '../../sim-cluster.ts';
+import { PlacementChecker } from './placement-checker.ts';
+import { addCount } from '../../sim-scenario.ts';
 
 /** The configuration of a cluster in the placement scenario. */
 export interface PlacedClusterConfig {

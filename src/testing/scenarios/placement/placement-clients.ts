@@ -1,8 +1,8 @@
-import { after } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findRandom } from '../../../base/random.js';
-import { textToBytes } from '../../../base/text.js';
-import { bytesToList, type PlacedCluster, type PlacedNode, roleName } from './placed-cluster.js';
+import { after } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findRandom } from '../../../base/random.ts';
+import { textToBytes } from '../../../base/text.ts';
+import { bytesToList, type PlacedCluster, type PlacedNode, roleName } from './placed-cluster.ts';
 
 /**
  * The workload of the `placement` simulation scenario: clients on all nodes that read, change and delete records

@@ -1,8 +1,8 @@
-import { findRandom } from '../../../base/random.js';
-import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { type PlacedClusterConfig, PlacedCluster } from './placed-cluster.js';
-import { PlacementClients } from './placement-clients.js';
-import { finalSchedules, schedules } from './placement-schedules.js';
+import { findRandom } from '../../../base/random.ts';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { type PlacedClusterConfig, PlacedCluster } from './placed-cluster.ts';
+import { PlacementClients } from './placement-clients.ts';
+import { finalSchedules, schedules } from './placement-schedules.ts';
 
 /**
  * Tests placement, which assigns each key to an owner node and replicates its record, on complete nodes that serve one

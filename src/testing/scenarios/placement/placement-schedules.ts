@@ -1,8 +1,8 @@
-import { findRandom } from '../../../base/random.js';
-import { NodePlacement } from '../../../state/placement/node-placement.js';
-import { beginStarvation } from '../../gray-failures.js';
-import { type PlacedCluster, sessionMs } from './placed-cluster.js';
-import type { PlacementClients } from './placement-clients.js';
+import { findRandom } from '../../../base/random.ts';
+import { NodePlacement } from '../../../state/placement/node-placement.ts';
+import { beginStarvation } from '../../gray-failures.ts';
+import { type PlacedCluster, sessionMs } from './placed-cluster.ts';
+import type { PlacementClients } from './placement-clients.ts';
 
 /**
  * A scripted sequence of faults, applied to a stable cluster with calls in flight. It must leave at least two nodes and

@@ -1,5 +1,5 @@
-import type { StoredVote } from '../../../state/registry/machine/raft/raft-effects.js';
-import type { RaftEntry } from '../../../state/registry/machine/raft/raft-entry.js';
+import type { StoredVote } from '../../../state/registry/machine/raft/raft-effects.ts';
+import type { RaftEntry } from '../../../state/registry/machine/raft/raft-entry.ts';
 
 /** The part of a leader's log that the checker reads. */
 export interface CheckedLog {

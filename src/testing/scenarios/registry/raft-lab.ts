@@ -1,18 +1,18 @@
-import { textToBytes } from '../../../base/text.js';
-import { after, type CancelTimer } from '../../../base/clock.js';
-import type { Random } from '../../../base/random.js';
+import { textToBytes } from '../../../base/text.ts';
+import { after, type CancelTimer } from '../../../base/clock.ts';
+import type { Random } from '../../../base/random.ts';
 import {
   defaultRaftRules,
   type RaftEffects,
   type RaftRules,
   type RaftSnapshot,
   type StoredVote,
-} from '../../../state/registry/machine/raft/raft-effects.js';
-import { type RaftEntry, type Voter, votersToBytes } from '../../../state/registry/machine/raft/raft-entry.js';
-import { RaftMachine } from '../../../state/registry/machine/raft/raft-machine.js';
-import type { RaftMessage } from '../../../state/registry/machine/raft/raft-message.js';
-import { Simulator } from '../../simulator.js';
-import { entryToString, RaftChecker } from './raft-checker.js';
+} from '../../../state/registry/machine/raft/raft-effects.ts';
+import { type RaftEntry, type Voter, votersToBytes } from '../../../state/registry/machine/raft/raft-entry.ts';
+import { RaftMachine } from '../../../state/registry/machine/raft/raft-machine.ts';
+import type { RaftMessage } from '../../../state/registry/machine/raft/raft-message.ts';
+import { Simulator } from '../../simulator.ts';
+import { entryToString, RaftChecker } from './raft-checker.ts';
 
 /**
  * The simulated disk of a voter. A crash preserves its contents, and completes a random prefix of the pending writes.

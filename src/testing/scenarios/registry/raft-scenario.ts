@@ -1,6 +1,6 @@
-import type { Random } from '../../../base/random.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { type LabVoter, RaftLab } from './raft-lab.js';
+import type { Random } from '../../../base/random.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { type LabVoter, RaftLab } from './raft-lab.ts';
 
 /** Raft voters under a mix of crashes, pauses, cut connections, lost messages and membership changes. */
 export const raftScenario: SimScenario = {

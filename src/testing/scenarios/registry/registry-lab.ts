@@ -1,19 +1,19 @@
 import { crc32 } from 'node:zlib';
-import { sameBytes } from '../../../base/bytes.js';
-import { type Logger, silentLogger } from '../../../base/logger.js';
-import { RegistryClient } from '../../../state/registry/client/registry-client.js';
-import { EmbeddedBackend } from '../../../state/registry/embedded/embedded-backend.js';
-import { RegistryServer } from '../../../state/registry/embedded/registry-server.js';
-import type { VoterDriver } from '../../../state/registry/embedded/voter-driver.js';
-import { NodeHealth } from '../../../host/node-health.js';
-import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { openDataDirectory } from '../../../io/storage/data-directory.js';
-import { seededSecrets } from '../../sim-cluster.js';
-import { SimNetwork } from '../../sim-network.js';
-import { Simulator } from '../../simulator.js';
-import { SimFiles } from '../../sim-files.js';
-import { SimChannels } from './sim-channels.js';
-import { testClientOptions } from '../../registry-test-client.js';
+import { sameBytes } from '../../../base/bytes.ts';
+import { type Logger, silentLogger } from '../../../base/logger.ts';
+import { RegistryClient } from '../../../state/registry/client/registry-client.ts';
+import { EmbeddedBackend } from '../../../state/registry/embedded/embedded-backend.ts';
+import { RegistryServer } from '../../../state/registry/embedded/registry-server.ts';
+import type { VoterDriver } from '../../../state/registry/embedded/voter-driver.ts';
+import { NodeHealth } from '../../../host/node-health.ts';
+import { noMetrics } from '../../../io/metrics/no-metrics.ts';
+import { openDataDirectory } from '../../../io/storage/data-directory.ts';
+import { seededSecrets } from '../../sim-cluster.ts';
+import { SimNetwork } from '../../sim-network.ts';
+import { Simulator } from '../../simulator.ts';
+import { SimFiles } from '../../sim-files.ts';
+import { SimChannels } from './sim-channels.ts';
+import { testClientOptions } from '../../registry-test-client.ts';
 
 /**
  * A test harness that runs the production servers and clients of the embedded registry on simulated machines and disks.

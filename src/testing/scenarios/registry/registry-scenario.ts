@@ -1,11 +1,11 @@
-import { must } from '../../../base/assert.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
-import { pickRandom, type Random } from '../../../base/random.js';
-import { retryUntilAborted } from '../../../state/registry/client/retry-until-aborted.js';
-import { healthyDisk } from '../../sim-disk.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { RegistryLab } from './registry-lab.js';
-import { RegistryLoad } from './registry-load.js';
+import { must } from '../../../base/assert.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
+import { pickRandom, type Random } from '../../../base/random.ts';
+import { retryUntilAborted } from '../../../state/registry/client/retry-until-aborted.ts';
+import { healthyDisk } from '../../sim-disk.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { RegistryLab } from './registry-lab.ts';
+import { RegistryLoad } from './registry-load.ts';
 
 /**
  * Simulates the embedded registry, a key-value store that its servers (the voters) replicate by Raft. Clients read,

@@ -1,7 +1,7 @@
-import { after } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import type { AcceptChannel, Channel, ChannelListener, DialChannel } from '../../../state/registry/embedded/channel.js';
-import type { SimNetwork } from '../../sim-network.js';
+import { after } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import type { AcceptChannel, Channel, ChannelListener, DialChannel } from '../../../state/registry/embedded/channel.ts';
+import type { SimNetwork } from '../../sim-network.ts';
 
 /** Retransmission interval for messages that the network did not deliver. */
 const retransmitMs = 300;

@@ -1,4 +1,4 @@
-import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.js';
+import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.ts';
 
 /** The limits that the rollout must respect. */
 export interface RolloutLimits {

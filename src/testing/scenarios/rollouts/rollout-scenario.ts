@@ -1,14 +1,14 @@
-import { errorText } from '../../../base/errors.js';
-import { pickRandom, type Random, shuffle } from '../../../base/random.js';
-import { eachPage } from '../../../host/operations/paging.js';
-import type { ClusterNode } from '../../../node/cluster-node.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
-import { SimCluster, withReplication } from '../../sim-cluster.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { SimFleet } from '../devices/sim-fleet.js';
-import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.js';
-import { type DeviceOutcome, RolloutChecker } from './rollout-checker.js';
-import { type UpdateBehaviour, UpdatingDevice } from './updating-device.js';
+import { errorText } from '../../../base/errors.ts';
+import { pickRandom, type Random, shuffle } from '../../../base/random.ts';
+import { eachPage } from '../../../host/operations/paging.ts';
+import type { ClusterNode } from '../../../node/cluster-node.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
+import { SimCluster, withReplication } from '../../sim-cluster.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { SimFleet } from '../devices/sim-fleet.ts';
+import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.ts';
+import { type DeviceOutcome, RolloutChecker } from './rollout-checker.ts';
+import { type UpdateBehaviour, UpdatingDevice } from './updating-device.ts';
 
 /** The parameters of one run. */
 export interface RolloutPlan {

@@ -1,9 +1,9 @@
-import { ClusterError, readField } from '../../../base/errors.js';
-import { after } from '../../../base/clock.js';
-import { bytesToText, textToBytes } from '../../../base/text.js';
-import type { DeviceClientHandlers, TransportMessage } from '../../../features/devices/api/device.js';
-import type { SimFleet } from '../devices/sim-fleet.js';
-import type { RolloutChecker } from './rollout-checker.js';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import { after } from '../../../base/clock.ts';
+import { bytesToText, textToBytes } from '../../../base/text.ts';
+import type { DeviceClientHandlers, TransportMessage } from '../../../features/devices/api/device.ts';
+import type { SimFleet } from '../devices/sim-fleet.ts';
+import type { RolloutChecker } from './rollout-checker.ts';
 
 /**
  * How a device handles an update. After its first progress event, `slow` is silent for a long time, and `hangs`

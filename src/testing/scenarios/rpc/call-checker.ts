@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../base/errors.js';
+import { ClusterError } from '../../../base/errors.ts';
 
 /** The resources still in use when all calls should have ended. */
 export interface CallLeftovers {

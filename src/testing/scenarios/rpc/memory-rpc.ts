@@ -1,16 +1,16 @@
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { type Logger, silentLogger } from '../../../base/logger.js';
-import type { Random } from '../../../base/random.js';
-import { SharedTables } from '../../../cluster/table/shared-tables.js';
-import type { RpcOptions } from '../../../cluster/rpc/rpc-options.js';
-import { NodeRpc } from '../../../cluster/rpc/node-rpc.js';
-import type { Codec } from '../../../io/codec/api.js';
-import type { Metrics } from '../../../io/metrics/api.js';
-import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../memory-links.js';
-import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { jsonCodec } from '../../../io/codec/json-codec.js';
-import { toForeignCodec } from '../../../cluster/rpc/foreign-codec.js';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { type Logger, silentLogger } from '../../../base/logger.ts';
+import type { Random } from '../../../base/random.ts';
+import { SharedTables } from '../../../cluster/table/shared-tables.ts';
+import type { RpcOptions } from '../../../cluster/rpc/rpc-options.ts';
+import { NodeRpc } from '../../../cluster/rpc/node-rpc.ts';
+import type { Codec } from '../../../io/codec/api.ts';
+import type { Metrics } from '../../../io/metrics/api.ts';
+import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../memory-links.ts';
+import { noMetrics } from '../../../io/metrics/no-metrics.ts';
+import { jsonCodec } from '../../../io/codec/json-codec.ts';
+import { toForeignCodec } from '../../../cluster/rpc/foreign-codec.ts';
 
 export interface MemoryRpcOptions {
   readonly links?: MemoryLinksOptions;

@@ -1,14 +1,14 @@
-import { call, channel, defineService, oneWay, stream } from '../../../cluster/rpc/contract.js';
-import type { NodeRpc } from '../../../cluster/rpc/node-rpc.js';
-import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
-import { after } from '../../../base/clock.js';
-import { ClusterError } from '../../../base/errors.js';
-import { findRandom, pickRandom, type Random } from '../../../base/random.js';
-import { Simulator } from '../../simulator.js';
-import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
-import { CallChecker } from './call-checker.js';
-import { MemoryRpc } from './memory-rpc.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
+import { call, channel, defineService, oneWay, stream } from '../../../cluster/rpc/contract.ts';
+import type { NodeRpc } from '../../../cluster/rpc/node-rpc.ts';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.ts';
+import { after } from '../../../base/clock.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { findRandom, pickRandom, type Random } from '../../../base/random.ts';
+import { Simulator } from '../../simulator.ts';
+import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
+import { CallChecker } from './call-checker.ts';
+import { MemoryRpc } from './memory-rpc.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
 
 /**
  * Simulates RPC calls of all kinds over in-memory links that fail. Calls must settle in time, run at most once unless

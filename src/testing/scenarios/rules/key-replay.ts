@@ -1,8 +1,8 @@
-import { readField } from '../../../base/errors.js';
-import { KeyState } from '../../../features/rules/machine/key-state.js';
-import { mergeAlarms, needsHistory } from '../../../features/rules/machine/merge-state.js';
-import { RuleMachine } from '../../../features/rules/machine/rule-machine.js';
-import type { RulePlan } from '../../../features/rules/machine/rule-plan.js';
+import { readField } from '../../../base/errors.ts';
+import { KeyState } from '../../../features/rules/machine/key-state.ts';
+import { mergeAlarms, needsHistory } from '../../../features/rules/machine/merge-state.ts';
+import { RuleMachine } from '../../../features/rules/machine/rule-machine.ts';
+import type { RulePlan } from '../../../features/rules/machine/rule-plan.ts';
 import {
   type ActionRun,
   replicationMaxMs,
@@ -14,7 +14,7 @@ import {
   slackMs,
   type ProcessedEvent,
   tieMs,
-} from './rule-history.js';
+} from './rule-history.ts';
 
 /** The state of the key on one side of a partition, or in the whole cluster if there is none. */
 interface SideState {

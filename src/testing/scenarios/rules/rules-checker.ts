@@ -3,9 +3,9 @@
  * such as a device. A run is one execution of the rule's action for an output, and may be repeated after a failure. An
  * outage is a period with an injected fault.
  */
-import { readField } from '../../../base/errors.js';
-import { type RulePlan, singleKey } from '../../../features/rules/machine/rule-plan.js';
-import { KeyReplay } from './key-replay.js';
+import { readField } from '../../../base/errors.ts';
+import { type RulePlan, singleKey } from '../../../features/rules/machine/rule-plan.ts';
+import { KeyReplay } from './key-replay.ts';
 import {
   type ActionRun,
   wasDelayed,
@@ -14,7 +14,7 @@ import {
   type RuleHistory,
   type ProcessedEvent,
   tieMs,
-} from './rule-history.js';
+} from './rule-history.ts';
 
 /**
  * For every key, compares the actions of a cluster with those of a single node that receives the same events and never

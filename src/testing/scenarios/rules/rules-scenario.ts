@@ -1,21 +1,21 @@
-import { RsocketLink } from '../../../cluster/link/rsocket-link.js';
-import { must } from '../../../base/assert.js';
-import { toMonotonicMs } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import { findRandom, type Random } from '../../../base/random.js';
-import { sleep } from '../../../base/time/waiting.js';
-import type { CompiledRule } from '../../../features/rules/rule-reader.js';
-import type { RuleRunner } from '../../../features/rules/rule-runner.js';
-import { stateKeyOf } from '../../../features/rules/state/alarm-topic.js';
-import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.js';
-import type { BusEvent } from '../../../cluster/bus/api.js';
-import type { RuleStep } from '../../../features/rules/api.js';
-import type { SimCluster } from '../../sim-cluster.js';
-import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import type { ActionRun, Outage, SentEvent, ProcessedEvent } from './rule-history.js';
-import { leaseMs } from '../../../state/placement/machine/lease.js';
-import { findFinalStateErrors, findRuleErrors } from './rules-checker.js';
-import { SimRules, yamlToRules } from './sim-rules.js';
+import { RsocketLink } from '../../../cluster/link/rsocket-link.ts';
+import { must } from '../../../base/assert.ts';
+import { toMonotonicMs } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import { findRandom, type Random } from '../../../base/random.ts';
+import { sleep } from '../../../base/time/waiting.ts';
+import type { CompiledRule } from '../../../features/rules/rule-reader.ts';
+import type { RuleRunner } from '../../../features/rules/rule-runner.ts';
+import { stateKeyOf } from '../../../features/rules/state/alarm-topic.ts';
+import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.ts';
+import type { BusEvent } from '../../../cluster/bus/api.ts';
+import type { RuleStep } from '../../../features/rules/api.ts';
+import type { SimCluster } from '../../sim-cluster.ts';
+import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import type { ActionRun, Outage, SentEvent, ProcessedEvent } from './rule-history.ts';
+import { leaseMs } from '../../../state/placement/machine/lease.ts';
+import { findFinalStateErrors, findRuleErrors } from './rules-checker.ts';
+import { SimRules, yamlToRules } from './sim-rules.ts';
 
 /**
  * Runs a stateful rule on three nodes that fail, and compares it with the same rule on a single node that never fails.

@@ -1,15 +1,15 @@
-import { assert, must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { compileRules } from '../../../features/rules/rule-compiler.js';
-import { combineRuleFileErrors } from '../../../features/rules/rule-file-error.js';
-import type { CompiledRule } from '../../../features/rules/rule-reader.js';
-import type { RuleRunner } from '../../../features/rules/rule-runner.js';
-import type { RuleHost } from '../../../features/rules/state/rule-host.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
-import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
-import type { Placement } from '../../../state/placement/api.js';
-import type { RuleSteps } from '../../../features/rules/api.js';
-import { SimCluster } from '../../sim-cluster.js';
+import { assert, must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { compileRules } from '../../../features/rules/rule-compiler.ts';
+import { combineRuleFileErrors } from '../../../features/rules/rule-file-error.ts';
+import type { CompiledRule } from '../../../features/rules/rule-reader.ts';
+import type { RuleRunner } from '../../../features/rules/rule-runner.ts';
+import type { RuleHost } from '../../../features/rules/state/rule-host.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
+import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.ts';
+import type { Placement } from '../../../state/placement/api.ts';
+import type { RuleSteps } from '../../../features/rules/api.ts';
+import { SimCluster } from '../../sim-cluster.ts';
 
 /** Compiles rules from YAML. Throws if they are invalid. */
 export function yamlToRules(text: string, clock: Clock, steps: RuleSteps = {}): readonly CompiledRule[] {

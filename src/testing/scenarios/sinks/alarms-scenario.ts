@@ -1,18 +1,18 @@
-import { must } from '../../../base/assert.js';
-import type { Clock } from '../../../base/clock.js';
-import { readField } from '../../../base/errors.js';
-import { pickRandom, type Random } from '../../../base/random.js';
-import { endsInTime, sleep } from '../../../base/time/waiting.js';
-import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.js';
-import { SimRules, yamlToRules } from '../rules/sim-rules.js';
-import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
-import { jumpClock } from '../../chaos-run.js';
-import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
-import { withReplication } from '../../sim-cluster.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import { findAlarmErrors } from './alarms-checker.js';
-import { boilerRule, SimBoilers } from './sim-boilers.js';
+import { must } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import { pickRandom, type Random } from '../../../base/random.ts';
+import { endsInTime, sleep } from '../../../base/time/waiting.ts';
+import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.ts';
+import { SimRules, yamlToRules } from '../rules/sim-rules.ts';
+import { beginDiskOutage, diskOutages } from '../storage/disk-outages.ts';
+import { jumpClock } from '../../chaos-run.ts';
+import { beginGrayFailure, grayFailures } from '../../gray-failures.ts';
+import { withReplication } from '../../sim-cluster.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { findAlarmErrors } from './alarms-checker.ts';
+import { boilerRule, SimBoilers } from './sim-boilers.ts';
 
 /**
  * Simulates an alarm rule on three replicated nodes, each of which suffers a fault in turn. Devices send reports that

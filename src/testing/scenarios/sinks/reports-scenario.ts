@@ -1,18 +1,18 @@
-import { every } from '../../../base/time/every.js';
-import { pickRandom } from '../../../base/random.js';
-import { type Arrival, SimTarget } from '../bridges/sim-target.js';
-import { SimBrokers } from '../broker/sim-brokers.js';
-import { SimMqttClient } from '../broker/sim-mqtt-client.js';
-import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.js';
-import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
-import { yamlToRules } from '../rules/sim-rules.js';
-import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
-import { jumpClock } from '../../chaos-run.js';
-import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
-import { withReplication } from '../../sim-cluster.js';
-import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { findReportErrors, type SinkContents } from './reports-checker.js';
-import { boilerRule, SimBoilers } from './sim-boilers.js';
+import { every } from '../../../base/time/every.ts';
+import { pickRandom } from '../../../base/random.ts';
+import { type Arrival, SimTarget } from '../bridges/sim-target.ts';
+import { SimBrokers } from '../broker/sim-brokers.ts';
+import { SimMqttClient } from '../broker/sim-mqtt-client.ts';
+import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.ts';
+import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.ts';
+import { yamlToRules } from '../rules/sim-rules.ts';
+import { beginDiskOutage, diskOutages } from '../storage/disk-outages.ts';
+import { jumpClock } from '../../chaos-run.ts';
+import { beginGrayFailure, grayFailures } from '../../gray-failures.ts';
+import { withReplication } from '../../sim-cluster.ts';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
+import { findReportErrors, type SinkContents } from './reports-checker.ts';
+import { boilerRule, SimBoilers } from './sim-boilers.ts';
 
 /** Sends reports through the brokers of three nodes with replication, to a stream, three rules and a bridge. */
 export const reportsScenario: SimScenario = {

@@ -1,9 +1,9 @@
-import { after, type Clock } from '../../../base/clock.js';
-import { pickRandom, type Random } from '../../../base/random.js';
-import { endsInTime, sleep } from '../../../base/time/waiting.js';
-import type { SimDevice, SimFleet } from '../devices/sim-fleet.js';
-import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.js';
-import { findNewestErrors, hotAbove } from './newest-checker.js';
+import { after, type Clock } from '../../../base/clock.ts';
+import { pickRandom, type Random } from '../../../base/random.ts';
+import { endsInTime, sleep } from '../../../base/time/waiting.ts';
+import type { SimDevice, SimFleet } from '../devices/sim-fleet.ts';
+import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.ts';
+import { findNewestErrors, hotAbove } from './newest-checker.ts';
 
 /** The rule that `SimBoilers` needs on each node. */
 export const boilerRule = `

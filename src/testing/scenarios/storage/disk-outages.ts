@@ -1,5 +1,5 @@
-import type { Random } from '../../../base/random.js';
-import type { SimDisk } from '../../sim-disk.js';
+import type { Random } from '../../../base/random.ts';
+import type { SimDisk } from '../../sim-disk.ts';
 
 /** Disk faults that last until they are repaired, while the process keeps running. */
 export const diskOutages = ['full', 'hanging', 'noFiles'] as const;

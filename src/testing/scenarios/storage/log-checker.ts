@@ -1,4 +1,4 @@
-import type { Durability } from '../../../io/storage/log.js';
+import type { Durability } from '../../../io/storage/log.ts';
 
 /** The checker's model of one record. */
 interface KnownRecord {

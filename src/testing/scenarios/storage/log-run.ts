@@ -1,19 +1,19 @@
 import { crc32 } from 'node:zlib';
-import { ClusterError } from '../../../base/errors.js';
-import { type LogFields, silentLogger } from '../../../base/logger.js';
-import type { Random } from '../../../base/random.js';
-import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import type { CleanedRecords, Durability, Log, LogOptions, LogReader } from '../../../io/storage/log.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
-import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../io/storage/data-directory.js';
-import { type SimOutcome, toOutcome } from '../../sim-scenario.js';
-import { Simulator } from '../../simulator.js';
-import { SimHost } from '../../simulator-host.js';
-import { LogChecker, type LogScan, type SeenRecord } from './log-checker.js';
-import { StateChecker } from './state-checker.js';
-import { SimDisk } from '../../sim-disk.js';
-import { SimFiles } from '../../sim-files.js';
+import { ClusterError } from '../../../base/errors.ts';
+import { type LogFields, silentLogger } from '../../../base/logger.ts';
+import type { Random } from '../../../base/random.ts';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
+import type { CleanedRecords, Durability, Log, LogOptions, LogReader } from '../../../io/storage/log.ts';
+import type { StateStore } from '../../../io/storage/state-store.ts';
+import { noMetrics } from '../../../io/metrics/no-metrics.ts';
+import { type DataDirectory, openDataDirectory } from '../../../io/storage/data-directory.ts';
+import { type SimOutcome, toOutcome } from '../../sim-scenario.ts';
+import { Simulator } from '../../simulator.ts';
+import { SimHost } from '../../simulator-host.ts';
+import { LogChecker, type LogScan, type SeenRecord } from './log-checker.ts';
+import { StateChecker } from './state-checker.ts';
+import { SimDisk } from '../../sim-disk.ts';
+import { SimFiles } from '../../sim-files.ts';
 
 /**
  * The kind of disk fault that a seed injects in addition to ordinary crashes. A `lying-disk` reports syncs that it has

@@ -1,5 +1,5 @@
-import type { SimScenario } from '../../sim-scenario.js';
-import { LogRun } from './log-run.js';
+import type { SimScenario } from '../../sim-scenario.ts';
+import { LogRun } from './log-run.ts';
 
 /**
  * Tests the on-disk logs and the state store under all kinds of disk faults, with processes that are killed. Data that

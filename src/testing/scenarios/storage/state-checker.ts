@@ -1,4 +1,4 @@
-import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
+import type { StateChange, StateTable } from '../../../io/storage/state-store.ts';
 
 /** The part of a state store that the checker reads. */
 export interface CheckedStore {

@@ -1,4 +1,4 @@
-import type { StreamEvent } from '../../../state/streams/api.js';
+import type { StreamEvent } from '../../../state/streams/api.ts';
 
 /**
  * The checker of the stream replication scenario. It tracks the acknowledged appends, each with a unique value, and the

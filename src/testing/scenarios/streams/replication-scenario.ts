@@ -1,14 +1,14 @@
-import { must } from '../../../base/assert.js';
-import { ClusterError } from '../../../base/errors.js';
-import { pickRandom } from '../../../base/random.js';
-import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
-import type { NodeOptions } from '../../../node/options/node-options.js';
-import type { EventStream, StreamEvent, StreamInfo, StreamSettings } from '../../../state/streams/api.js';
-import { MemoryRegistry } from '../../memory-registry.js';
-import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { ReplicationChecker } from './replication-checker.js';
-import { ChaosRun } from '../../chaos-run.js';
-import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
+import { must } from '../../../base/assert.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { pickRandom } from '../../../base/random.ts';
+import { beginDiskOutage, diskOutages } from '../storage/disk-outages.ts';
+import type { NodeOptions } from '../../../node/options/node-options.ts';
+import type { EventStream, StreamEvent, StreamInfo, StreamSettings } from '../../../state/streams/api.ts';
+import { MemoryRegistry } from '../../memory-registry.ts';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
+import { ReplicationChecker } from './replication-checker.ts';
+import { ChaosRun } from '../../chaos-run.ts';
+import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.ts';
 
 /**
  * Tests that a replicated stream loses no acknowledged record. The nodes and an edge (a remote node that forwards its

@@ -1,9 +1,9 @@
-import { pickRandom } from '../../../base/random.js';
-import type { EventStream } from '../../../state/streams/api.js';
-import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { StreamChecker } from './stream-checker.js';
-import { ChaosRun } from '../../chaos-run.js';
-import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
+import { pickRandom } from '../../../base/random.ts';
+import type { EventStream } from '../../../state/streams/api.ts';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
+import { StreamChecker } from './stream-checker.ts';
+import { ChaosRun } from '../../chaos-run.ts';
+import { beginGrayFailure, grayFailures } from '../../gray-failures.ts';
 
 /**
  * Nodes define the same stream, append to it and share a consumer, while nodes and the network fail. Each side of a

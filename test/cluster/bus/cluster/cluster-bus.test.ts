@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Undelivered } from '../../../../src/cluster/bus/event-bus.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import type { BusEvent, Gap } from '../../../../src/cluster/bus/api.js';
-import { TestCluster } from '../three-nodes.js';
+import type { Undelivered } from '../../../../src/cluster/bus/event-bus.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import type { BusEvent, Gap } from '../../../../src/cluster/bus/api.ts';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/cluster', () => {
   it('delivers an event to the interested nodes, once to each', async () => {

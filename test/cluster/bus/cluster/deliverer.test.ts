@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../../src/base/clock.js';
-import { CountedMetrics } from '../../../testing/counted-metrics.js';
-import { TestCluster } from '../three-nodes.js';
+import { after } from '../../../../src/base/clock.ts';
+import { CountedMetrics } from '../../../testing/counted-metrics.ts';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/deliverer', () => {
   it('drops and counts what a peer may not publish here, and delivers what it may', async () => {

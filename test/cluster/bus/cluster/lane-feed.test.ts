@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { SharedEvent } from '../../../../src/cluster/bus/event.js';
-import { LaneFeed, type FedLane } from '../../../../src/cluster/bus/cluster/lane-feed.js';
-import { laneBatchMax, resolveSubscribeOptions } from '../../../../src/cluster/bus/subscribe-options.js';
-import { Subscriber } from '../../../../src/cluster/bus/subscriber.js';
-import { createSubscriptionFilter } from '../../../../src/cluster/bus/subscription-filter.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { SharedEvent } from '../../../../src/cluster/bus/event.ts';
+import { LaneFeed, type FedLane } from '../../../../src/cluster/bus/cluster/lane-feed.ts';
+import { laneBatchMax, resolveSubscribeOptions } from '../../../../src/cluster/bus/subscribe-options.ts';
+import { Subscriber } from '../../../../src/cluster/bus/subscriber.ts';
+import { createSubscriptionFilter } from '../../../../src/cluster/bus/subscription-filter.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('bus/lane-feed', () => {
   it('reserves capacity for a waiting lane while the others hold their credit', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { LinkGauges, linkGaugesPeriodMs } from '../../../../src/cluster/bus/cluster/link-gauges.js';
-import { ProcessMetrics } from '../../../../src/io/metrics/process-metrics.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { CountedMetrics } from '../../../testing/counted-metrics.js';
-import { TestCluster } from '../three-nodes.js';
+import { LinkGauges, linkGaugesPeriodMs } from '../../../../src/cluster/bus/cluster/link-gauges.ts';
+import { ProcessMetrics } from '../../../../src/io/metrics/process-metrics.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { CountedMetrics } from '../../../testing/counted-metrics.ts';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/link-gauges', () => {
   it('show a stall before anything is dropped, and return to zero after it', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { TestCluster } from '../three-nodes.js';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/link-wait', () => {
   it('waits until a subscription reaches a member whose link is not up yet', async () => {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import type { BusHooks } from '../../../../src/cluster/bus/hooks.js';
-import { packedOption, type PackedPublishOptions } from '../../../../src/cluster/bus/publish-options.js';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import type { LaneCodec, LaneDecoder } from '../../../../src/io/codec/api.js';
-import { jsonCodec } from '../../../../src/io/codec/json-codec.js';
-import { layerCodec } from '../../../../src/io/codec/layered-codec.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { packInSlices } from '../../../../src/io/codec/sliced-writer.js';
-import { TestCluster, type TestClusterOptions } from '../three-nodes.js';
+import type { BusHooks } from '../../../../src/cluster/bus/hooks.ts';
+import { packedOption, type PackedPublishOptions } from '../../../../src/cluster/bus/publish-options.ts';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import type { LaneCodec, LaneDecoder } from '../../../../src/io/codec/api.ts';
+import { jsonCodec } from '../../../../src/io/codec/json-codec.ts';
+import { layerCodec } from '../../../../src/io/codec/layered-codec.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { packInSlices } from '../../../../src/io/codec/sliced-writer.ts';
+import { TestCluster, type TestClusterOptions } from '../three-nodes.ts';
 
 const long = Array.from({ length: 70_000 }, (_, at) => at + 0.5);
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { findTopicPartition, type TopicPartition } from '../../../../src/base/partition.js';
-import type { BusSubscription, SubscribeOptions } from '../../../../src/cluster/bus/api.js';
-import { onlyPartition, type SinkOptions } from '../../../../src/cluster/bus/bypass.js';
-import { readPatternInterest, writePatternInterest } from '../../../../src/cluster/bus/machine/interest-row.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { findTopicPartition, type TopicPartition } from '../../../../src/base/partition.ts';
+import type { BusSubscription, SubscribeOptions } from '../../../../src/cluster/bus/api.ts';
+import { onlyPartition, type SinkOptions } from '../../../../src/cluster/bus/bypass.ts';
+import { readPatternInterest, writePatternInterest } from '../../../../src/cluster/bus/machine/interest-row.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 const key = { count: 3, keyLevels: 1, keyAfter: ['/job'] };
 /** One topic of each partition. */

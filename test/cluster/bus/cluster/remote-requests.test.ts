@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { AccessRequest } from '../../../../src/cluster/bus/hooks.js';
-import { eventBytesMax } from '../../../../src/base/limits.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { TestCluster } from '../three-nodes.js';
+import type { AccessRequest } from '../../../../src/cluster/bus/hooks.ts';
+import { eventBytesMax } from '../../../../src/base/limits.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/remote-requests', () => {
   it('fail with no-responders for a responder that has just stopped', async () => {

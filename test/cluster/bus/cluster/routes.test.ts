@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { Routes } from '../../../../src/cluster/bus/cluster/routes.js';
-import { TestCluster } from '../three-nodes.js';
+import { Routes } from '../../../../src/cluster/bus/cluster/routes.ts';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('the routes of many topics with the same groups', () => {
   afterEach(() => mock.restoreAll());

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../../src/base/errors.js';
+import { ClusterError } from '../../../../src/base/errors.ts';
 import type {
   BusApi,
   BusEvent,
   BusSubscription,
   GroupStrategy,
   SubscribeOptions,
-} from '../../../../src/cluster/bus/api.js';
-import type { Waiter } from '../../../../src/testing/conformance/suite.js';
+} from '../../../../src/cluster/bus/api.ts';
+import type { Waiter } from '../../../../src/testing/conformance/suite.ts';
 
 /**
  * Three buses, created for each test: those of three nodes that know each other, the oldest first, or three times the

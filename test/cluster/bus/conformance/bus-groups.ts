@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { BusEvent, BusSubscription } from '../../../../src/cluster/bus/api.js';
-import { hasCode, sum, type BusCases } from './bus-context.js';
+import type { BusEvent, BusSubscription } from '../../../../src/cluster/bus/api.ts';
+import { hasCode, sum, type BusCases } from './bus-context.ts';
 
 /** What groups must do, wherever their members are. */
 export const groupCases: BusCases = {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
-import type { BusEvent } from '../../../../src/cluster/bus/api.js';
-import { groupCases } from './bus-groups.js';
-import { BusTestContext, hasCode, type BusFixture, type BusCases } from './bus-context.js';
-import { describeCases, type TestRunner, useFixture } from '../../../../src/testing/conformance/suite.js';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
+import type { BusEvent } from '../../../../src/cluster/bus/api.ts';
+import { groupCases } from './bus-groups.ts';
+import { BusTestContext, hasCode, type BusFixture, type BusCases } from './bus-context.ts';
+import { describeCases, type TestRunner, useFixture } from '../../../../src/testing/conformance/suite.ts';
 
 /** Tests that every implementation of `BusApi` must pass, on one node and on several. */
 export function checkBus(runner: TestRunner, name: string, make: () => Promise<BusFixture>): void {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { BodySlab } from '../../../../src/cluster/bus/lanes/body-slab.js';
-import { collectGarbage, collectGarbageNow } from '../../../collect-garbage.js';
+import { BodySlab } from '../../../../src/cluster/bus/lanes/body-slab.ts';
+import { collectGarbage, collectGarbageNow } from '../../../collect-garbage.ts';
 
 describe('the memory of queued events', () => {
   it('is shared by short events in chunks of 8 KiB', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { eventBytesMax } from '../../../../src/base/limits.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import type { LaneCodec, LaneEncoder } from '../../../../src/io/codec/api.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { TestCluster } from '../three-nodes.js';
+import { eventBytesMax } from '../../../../src/base/limits.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import type { LaneCodec, LaneEncoder } from '../../../../src/io/codec/api.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/event-encoder', () => {
   it('refuses an event that is too large for peers to reassemble, and sends the largest that is not @slow', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { HandledReports } from '../../../../src/cluster/bus/lanes/handled-reports.js';
+import { HandledReports } from '../../../../src/cluster/bus/lanes/handled-reports.ts';
 
 describe('bus/handled-reports', () => {
   it('gives the lane that takes over the last 1,024 results, oldest first', () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { Barrier } from '../../../../src/cluster/bus/barrier.js';
-import { InLane } from '../../../../src/cluster/bus/lanes/in-lane.js';
-import { HandledReports } from '../../../../src/cluster/bus/lanes/handled-reports.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
-import { PayloadView } from '../../../../src/base/payload-view.js';
-import { SliceQueue } from '../../../../src/base/time/slices.js';
+import { Barrier } from '../../../../src/cluster/bus/barrier.ts';
+import { InLane } from '../../../../src/cluster/bus/lanes/in-lane.ts';
+import { HandledReports } from '../../../../src/cluster/bus/lanes/handled-reports.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts';
+import { PayloadView } from '../../../../src/base/payload-view.ts';
+import { SliceQueue } from '../../../../src/base/time/slices.ts';
 import {
   beginFrame,
   handledCode,
@@ -14,10 +14,10 @@ import {
   writeEventHead,
   writeNumberRecord,
   writeRecord,
-} from '../../../../src/cluster/bus/machine/bus-frame.js';
-import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-window.js';
-import type { Stream } from '../../../../src/cluster/link/api.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+} from '../../../../src/cluster/bus/machine/bus-frame.ts';
+import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-window.ts';
+import type { Stream } from '../../../../src/cluster/link/api.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('bus/in-lane', () => {
   it('responds to a frame with one item, with results ahead of the acknowledgement, before the lane ends', () => {

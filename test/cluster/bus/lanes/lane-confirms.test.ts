@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { LaneConfirms } from '../../../../src/cluster/bus/lanes/lane-confirms.js';
-import type { ConfirmListener } from '../../../../src/cluster/bus/outlet.js';
-import { handledCode } from '../../../../src/cluster/bus/machine/bus-frame.js';
-import type { ConfirmLevel } from '../../../../src/cluster/bus/api.js';
+import { LaneConfirms } from '../../../../src/cluster/bus/lanes/lane-confirms.ts';
+import type { ConfirmListener } from '../../../../src/cluster/bus/outlet.ts';
+import { handledCode } from '../../../../src/cluster/bus/machine/bus-frame.ts';
+import type { ConfirmLevel } from '../../../../src/cluster/bus/api.ts';
 
 describe('bus/lane-confirms', () => {
   it('settles each confirmation once, when its level is reached', () => {

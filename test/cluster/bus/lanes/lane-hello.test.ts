@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readHello, writeHello } from '../../../../src/cluster/bus/lanes/lane-hello.js';
-import { wireVersion } from '../../../../src/base/limits.js';
+import { readHello, writeHello } from '../../../../src/cluster/bus/lanes/lane-hello.ts';
+import { wireVersion } from '../../../../src/base/limits.ts';
 
 describe('bus/lane-hello', () => {
   it('round-trips a hello', () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { retainedBytesMax } from '../../../../src/base/bytes.js';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import { rememberBytes } from '../../../../src/io/codec/known-bytes.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import type { Connection, Connections } from '../../../../src/io/transport/connections.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { retainedBytesMax } from '../../../../src/base/bytes.ts';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import { rememberBytes } from '../../../../src/io/codec/known-bytes.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import type { Connection, Connections } from '../../../../src/io/transport/connections.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 describe('events that a lane sends without copying them', () => {
   it('arrive whole and in order between short ones, also at a group', async () => {

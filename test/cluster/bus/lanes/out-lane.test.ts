@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { EventEncoder } from '../../../../src/cluster/bus/lanes/event-encoder.js';
-import { OutLane } from '../../../../src/cluster/bus/lanes/out-lane.js';
-import { RunBuilder } from '../../../../src/cluster/bus/lanes/run-builder.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/base/bytes.js';
-import { beginFrame, readFrame, recordKind, writeRecord } from '../../../../src/cluster/bus/machine/bus-frame.js';
-import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-window.js';
-import type { NumberRange } from '../../../../src/cluster/bus/machine/send-window.js';
-import type { IncomingStream, StreamSink } from '../../../../src/cluster/link/api.js';
-import { streamErrorCodes } from '../../../../src/cluster/link/api.js';
-import { MemoryLinks } from '../../../../src/testing/memory-links.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { EventEncoder } from '../../../../src/cluster/bus/lanes/event-encoder.ts';
+import { OutLane } from '../../../../src/cluster/bus/lanes/out-lane.ts';
+import { RunBuilder } from '../../../../src/cluster/bus/lanes/run-builder.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/base/bytes.ts';
+import { beginFrame, readFrame, recordKind, writeRecord } from '../../../../src/cluster/bus/machine/bus-frame.ts';
+import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-window.ts';
+import type { NumberRange } from '../../../../src/cluster/bus/machine/send-window.ts';
+import type { IncomingStream, StreamSink } from '../../../../src/cluster/link/api.ts';
+import { streamErrorCodes } from '../../../../src/cluster/link/api.ts';
+import { MemoryLinks } from '../../../../src/testing/memory-links.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('bus/out-lane', () => {
   const refusals: Readonly<Record<string, (incoming: IncomingStream) => void>> = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import type { ConfirmListener } from '../../../../src/cluster/bus/outlet.js';
-import { PendingConfirms, type PendingConfirm } from '../../../../src/cluster/bus/lanes/pending-confirms.js';
+import type { ConfirmListener } from '../../../../src/cluster/bus/outlet.ts';
+import { PendingConfirms, type PendingConfirm } from '../../../../src/cluster/bus/lanes/pending-confirms.ts';
 
 describe('bus/pending-confirms', () => {
   it('behaves like a map ordered by number, in whatever order entries end', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { PendingEvents } from '../../../../src/cluster/bus/lanes/pending-events.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { PendingEvents } from '../../../../src/cluster/bus/lanes/pending-events.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('the pending events of a lane', () => {
   it('are those after the acknowledged number, however groups and other events alternate', () => {

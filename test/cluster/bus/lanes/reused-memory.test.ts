@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { EventEncoder, releaseEncoded } from '../../../../src/cluster/bus/lanes/event-encoder.js';
-import { must } from '../../../../src/base/assert.js';
-import { eventBytesMax } from '../../../../src/base/limits.js';
-import type { LaneCodec } from '../../../../src/io/codec/api.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { collectGarbage } from '../../../collect-garbage.js';
-import { mediumValues } from '../../medium-values.js';
-import { TestCluster } from '../three-nodes.js';
+import { EventEncoder, releaseEncoded } from '../../../../src/cluster/bus/lanes/event-encoder.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { eventBytesMax } from '../../../../src/base/limits.ts';
+import type { LaneCodec } from '../../../../src/io/codec/api.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { collectGarbage } from '../../../collect-garbage.ts';
+import { mediumValues } from '../../medium-values.ts';
+import { TestCluster } from '../three-nodes.ts';
 
 describe('events of 4 to 16 KiB', () => {
   for (const [kind, make] of Object.entries(mediumValues)) {

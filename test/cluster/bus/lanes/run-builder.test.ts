@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { BusSubscription } from '../../../../src/cluster/bus/api.js';
-import { TestCluster, type TestClusterOptions } from '../three-nodes.js';
+import type { BusSubscription } from '../../../../src/cluster/bus/api.ts';
+import { TestCluster, type TestClusterOptions } from '../three-nodes.ts';
 
 /** An `allow` hook sends every event on the general path, which forms no runs. */
 const withoutRuns: TestClusterOptions = { hooks: { allow: () => true } };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { LaneConfirms } from '../../../../src/cluster/bus/lanes/lane-confirms.js';
-import { WrittenWatch } from '../../../../src/cluster/bus/lanes/written-watch.js';
-import type { Link } from '../../../../src/cluster/link/api.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { LaneConfirms } from '../../../../src/cluster/bus/lanes/lane-confirms.ts';
+import { WrittenWatch } from '../../../../src/cluster/bus/lanes/written-watch.ts';
+import type { Link } from '../../../../src/cluster/link/api.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('bus/written-watch', () => {
   it('confirms at the end of the turn what the link has written by then', () => {

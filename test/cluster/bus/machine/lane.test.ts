@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts';
 import {
   beginFrame,
   readEventHead,
@@ -9,7 +9,7 @@ import {
   writeEventHead,
   writeNumberRecord,
   writeRecord,
-} from '../../../../src/cluster/bus/machine/bus-frame.js';
+} from '../../../../src/cluster/bus/machine/bus-frame.ts';
 import {
   findInterestKey,
   findLaneError,
@@ -20,11 +20,11 @@ import {
   writeHashes,
   writeLaneInterest,
   writePatternInterest,
-} from '../../../../src/cluster/bus/machine/interest-row.js';
-import { groupStrategies } from '../../../../src/cluster/bus/api.js';
-import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-window.js';
-import { SendWindow } from '../../../../src/cluster/bus/machine/send-window.js';
-import { TopicNumbers } from '../../../../src/cluster/bus/machine/topic-numbers.js';
+} from '../../../../src/cluster/bus/machine/interest-row.ts';
+import { groupStrategies } from '../../../../src/cluster/bus/api.ts';
+import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-window.ts';
+import { SendWindow } from '../../../../src/cluster/bus/machine/send-window.ts';
+import { TopicNumbers } from '../../../../src/cluster/bus/machine/topic-numbers.ts';
 
 describe('protocol/bus windows', () => {
   it('neither lose silently nor duplicate, for any sequence of failures', async () => {

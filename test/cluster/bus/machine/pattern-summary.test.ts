@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { hashText } from '../../../../src/base/hash.js';
-import { findRandom, SeededRandom } from '../../../../src/base/random.js';
-import { matchesSegments, topicToSegments } from '../../../../src/base/topic.js';
-import { bucketOf, type InterestKey, interestKeyToString } from '../../../../src/cluster/bus/machine/interest-row.js';
-import { PatternSummary } from '../../../../src/cluster/bus/machine/pattern-summary.js';
+import { hashText } from '../../../../src/base/hash.ts';
+import { findRandom, SeededRandom } from '../../../../src/base/random.ts';
+import { matchesSegments, topicToSegments } from '../../../../src/base/topic.ts';
+import { bucketOf, type InterestKey, interestKeyToString } from '../../../../src/cluster/bus/machine/interest-row.ts';
+import { PatternSummary } from '../../../../src/cluster/bus/machine/pattern-summary.ts';
 
 /** What another node knows of a summary. */
 class Reader {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { hashText } from '../../../../src/base/hash.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { SegmentTable } from '../../../../src/cluster/bus/machine/segment-table.js';
+import { hashText } from '../../../../src/base/hash.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { SegmentTable } from '../../../../src/cluster/bus/machine/segment-table.ts';
 
 describe('protocol/bus/segment-table', () => {
   it('matches a Map for any sequence of inserts and deletes', () => {

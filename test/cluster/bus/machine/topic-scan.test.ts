@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { array, assert as check, constantFrom, property } from 'fast-check';
-import { topicLengthMax, topicSegmentsMax } from '../../../../src/base/limits.js';
-import { findTopicError, normalizeTopic, topicToSegments } from '../../../../src/base/topic.js';
-import { TopicScan } from '../../../../src/cluster/bus/machine/topic-scan.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { topicLengthMax, topicSegmentsMax } from '../../../../src/base/limits.ts';
+import { findTopicError, normalizeTopic, topicToSegments } from '../../../../src/base/topic.ts';
+import { TopicScan } from '../../../../src/cluster/bus/machine/topic-scan.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 describe('protocol/bus/topic-scan', () => {
   const scan = new TopicScan();

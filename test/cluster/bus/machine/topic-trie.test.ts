@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../../src/base/topic.js';
-import { SeededRandom, type Random } from '../../../../src/base/random.js';
-import { patternsOverlap } from '../../../../src/cluster/bus/machine/pattern-overlap.js';
-import { TopicTrie } from '../../../../src/cluster/bus/machine/topic-trie.js';
+import { matchesSegments, parsePattern, topicToSegments, type TopicPattern } from '../../../../src/base/topic.ts';
+import { SeededRandom, type Random } from '../../../../src/base/random.ts';
+import { patternsOverlap } from '../../../../src/cluster/bus/machine/pattern-overlap.ts';
+import { TopicTrie } from '../../../../src/cluster/bus/machine/topic-trie.ts';
 
 interface Wanted {
   readonly id: string;

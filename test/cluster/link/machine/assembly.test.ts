@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { PayloadView } from '../../../../src/base/payload-view.js';
-import { Assembly } from '../../../../src/cluster/link/machine/assembly.js';
-import { SlabPool } from '../../../../src/cluster/link/machine/send-buffer.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { PayloadView } from '../../../../src/base/payload-view.ts';
+import { Assembly } from '../../../../src/cluster/link/machine/assembly.ts';
+import { SlabPool } from '../../../../src/cluster/link/machine/send-buffer.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 const nothing = new Uint8Array(0);
 

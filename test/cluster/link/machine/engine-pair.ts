@@ -1,7 +1,7 @@
-import { type MonotonicMs, toMonotonicMs } from '../../../../src/base/clock.js';
-import { emptyBytes } from '../../../../src/base/bytes.js';
-import { bytesToText, textToBytes } from '../../../../src/base/text.js';
-import type { PayloadView } from '../../../../src/base/payload-view.js';
+import { type MonotonicMs, toMonotonicMs } from '../../../../src/base/clock.ts';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import { bytesToText, textToBytes } from '../../../../src/base/text.ts';
+import type { PayloadView } from '../../../../src/base/payload-view.ts';
 import type {
   Interaction,
   Link,
@@ -10,13 +10,13 @@ import type {
   StreamFault,
   StreamRequest,
   StreamSink,
-} from '../../../../src/cluster/link/api.js';
-import type { EngineEnd, RsocketEffects } from '../../../../src/cluster/link/machine/rsocket-effects.js';
-import { RsocketEngine } from '../../../../src/cluster/link/machine/rsocket-engine.js';
-import { type EngineOptions, resolveEngineOptions } from '../../../../src/cluster/link/machine/rsocket-options.js';
-import { type ByteTarget, SlabPool } from '../../../../src/cluster/link/machine/send-buffer.js';
-import type { Setup, SetupRefusal } from '../../../../src/cluster/link/machine/setup.js';
-import type { RsocketStream } from '../../../../src/cluster/link/machine/stream.js';
+} from '../../../../src/cluster/link/api.ts';
+import type { EngineEnd, RsocketEffects } from '../../../../src/cluster/link/machine/rsocket-effects.ts';
+import { RsocketEngine } from '../../../../src/cluster/link/machine/rsocket-engine.ts';
+import { type EngineOptions, resolveEngineOptions } from '../../../../src/cluster/link/machine/rsocket-options.ts';
+import { type ByteTarget, SlabPool } from '../../../../src/cluster/link/machine/send-buffer.ts';
+import type { Setup, SetupRefusal } from '../../../../src/cluster/link/machine/setup.ts';
+import type { RsocketStream } from '../../../../src/cluster/link/machine/stream.ts';
 
 export const now: MonotonicMs = toMonotonicMs(1000);
 

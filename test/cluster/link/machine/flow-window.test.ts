@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { FlowWindow } from '../../../../src/cluster/link/machine/flow-window.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { FlowWindow } from '../../../../src/cluster/link/machine/flow-window.ts';
 
 const kiB = 1024;
 const windowBytes = 256 * kiB;

@@ -4,13 +4,13 @@
  * may throw, what is held stays within the bounds, and what is written reads as frames.
  */
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../../../src/base/bytes.js';
-import { type Random, SeededRandom } from '../../../../src/base/random.js';
-import type { Stream, StreamSink } from '../../../../src/cluster/link/api.js';
-import * as frame from '../../../../src/cluster/link/machine/frame.js';
-import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
-import type { RsocketStream } from '../../../../src/cluster/link/machine/stream.js';
-import { concat, now, setup, Side } from './engine-pair.js';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import { type Random, SeededRandom } from '../../../../src/base/random.ts';
+import type { Stream, StreamSink } from '../../../../src/cluster/link/api.ts';
+import * as frame from '../../../../src/cluster/link/machine/frame.ts';
+import { encodeSetup } from '../../../../src/cluster/link/machine/setup.ts';
+import type { RsocketStream } from '../../../../src/cluster/link/machine/stream.ts';
+import { concat, now, setup, Side } from './engine-pair.ts';
 
 const frames = Number(process.env['FUZZ_LONG_FRAMES'] ?? 20_000);
 const seed = Number(process.env['FUZZ_SEED'] ?? 1);

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { emptyBytes } from '../../../../src/base/bytes.js';
-import { type Random, SeededRandom } from '../../../../src/base/random.js';
-import type { Interaction, Stream, StreamRequest, StreamSink } from '../../../../src/cluster/link/api.js';
-import * as frame from '../../../../src/cluster/link/machine/frame.js';
-import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
-import { concat, now, setup, Side } from './engine-pair.js';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import { type Random, SeededRandom } from '../../../../src/base/random.ts';
+import type { Interaction, Stream, StreamRequest, StreamSink } from '../../../../src/cluster/link/api.ts';
+import * as frame from '../../../../src/cluster/link/machine/frame.ts';
+import { encodeSetup } from '../../../../src/cluster/link/machine/setup.ts';
+import { concat, now, setup, Side } from './engine-pair.ts';
 
 const frames = Number(process.env['FUZZ_FRAMES'] ?? 200_000);
 const seed = Number(process.env['FUZZ_SEED'] ?? 1);

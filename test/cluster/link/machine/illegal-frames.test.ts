@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { readErrorBody } from '../../../../src/base/error-body.js';
-import { mayHaveRun } from '../../../../src/base/errors.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { streamErrorCodes } from '../../../../src/cluster/link/api.js';
-import * as frame from '../../../../src/cluster/link/machine/frame.js';
-import type { EngineOptions } from '../../../../src/cluster/link/machine/rsocket-options.js';
-import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
-import type { RsocketCounters } from '../../../../src/cluster/link/machine/stream.js';
-import { concat, now, Recorder, setup, Side } from './engine-pair.js';
+import { readErrorBody } from '../../../../src/base/error-body.ts';
+import { mayHaveRun } from '../../../../src/base/errors.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { streamErrorCodes } from '../../../../src/cluster/link/api.ts';
+import * as frame from '../../../../src/cluster/link/machine/frame.ts';
+import type { EngineOptions } from '../../../../src/cluster/link/machine/rsocket-options.ts';
+import { encodeSetup } from '../../../../src/cluster/link/machine/setup.ts';
+import type { RsocketCounters } from '../../../../src/cluster/link/machine/stream.ts';
+import { concat, now, Recorder, setup, Side } from './engine-pair.ts';
 
 /** One frame with its length field. */
 function rawFrame(

@@ -3,11 +3,11 @@
  * socket or a clock are in test/cluster/link: a reset before SETUP, a call on a closed link, a block of the event loop.
  */
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { sameBytes } from '../../../../src/base/bytes.js';
-import type { Stream } from '../../../../src/cluster/link/api.js';
-import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
-import { EnginePair, now, pattern, Recorder, setup, Side, text } from './engine-pair.js';
+import { must } from '../../../../src/base/assert.ts';
+import { sameBytes } from '../../../../src/base/bytes.ts';
+import type { Stream } from '../../../../src/cluster/link/api.ts';
+import { encodeSetup } from '../../../../src/cluster/link/machine/setup.ts';
+import { EnginePair, now, pattern, Recorder, setup, Side, text } from './engine-pair.ts';
 
 describe('known failures of other engines', () => {
   it('survives one byte', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Stream } from '../../../../src/cluster/link/api.js';
-import { must } from '../../../../src/base/assert.js';
-import { SlabPool } from '../../../../src/cluster/link/machine/send-buffer.js';
-import { EnginePair, now, pattern, Recorder, setup, text } from './engine-pair.js';
+import type { Stream } from '../../../../src/cluster/link/api.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { SlabPool } from '../../../../src/cluster/link/machine/send-buffer.ts';
+import { EnginePair, now, pattern, Recorder, setup, text } from './engine-pair.ts';
 
 const tag = 1;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { array, assert as check, boolean, integer, nat, property, record } from 'fast-check';
-import { type Stream, streamErrorCodes } from '../../../../src/cluster/link/api.js';
-import { bytesToText } from '../../../../src/base/text.js';
-import { must } from '../../../../src/base/assert.js';
-import { sameBytes } from '../../../../src/base/bytes.js';
-import { longCapability } from '../../../../src/cluster/link/machine/rsocket-engine.js';
+import { type Stream, streamErrorCodes } from '../../../../src/cluster/link/api.ts';
+import { bytesToText } from '../../../../src/base/text.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { sameBytes } from '../../../../src/base/bytes.ts';
+import { longCapability } from '../../../../src/cluster/link/machine/rsocket-engine.ts';
 import {
   connectionErrorCodes,
   headerBytes,
@@ -13,8 +13,8 @@ import {
   typeError,
   writePrefix,
   writeU32,
-} from '../../../../src/cluster/link/machine/frame.js';
-import { EnginePair, lost, now, pattern, Recorder, text } from './engine-pair.js';
+} from '../../../../src/cluster/link/machine/frame.ts';
+import { EnginePair, lost, now, pattern, Recorder, text } from './engine-pair.ts';
 
 function stream(result: Stream | 'down' | 'full'): Stream {
   assert.ok(typeof result !== 'string', 'a stream');

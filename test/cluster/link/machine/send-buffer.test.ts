@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SendBuffer, SlabPool } from '../../../../src/cluster/link/machine/send-buffer.js';
-import { concat } from './engine-pair.js';
+import { SendBuffer, SlabPool } from '../../../../src/cluster/link/machine/send-buffer.ts';
+import { concat } from './engine-pair.ts';
 
 describe('send buffer', () => {
   it('keeps the order when a frame is longer than a slab', () => {

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
-import type { MemberGeneration } from '../../../../src/cluster/membership/machine/catalogue.js';
-import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.js';
+import type { MemberGeneration } from '../../../../src/cluster/membership/machine/catalogue.ts';
+import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.ts';
 
 /** Records as the decoder makes them, with the usual prototype. */
 function plain<T>(model: { [Key in keyof T]: fc.Arbitrary<T[Key]> }): fc.Arbitrary<T> {

@@ -1,13 +1,13 @@
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import type { DatagramSeal } from '../../../../src/cluster/membership/machine/datagram-seal.js';
-import type { MemberGeneration } from '../../../../src/cluster/membership/machine/catalogue.js';
-import type { SwimEffects } from '../../../../src/cluster/membership/machine/swim-effects.js';
-import type { SwimSetup } from '../../../../src/cluster/membership/machine/swim-engine.js';
-import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.js';
-import { resolveSwimOptions, type SwimOptions } from '../../../../src/cluster/membership/machine/swim-options.js';
-import { PacketReader, PacketWriter } from '../../../../src/cluster/membership/machine/packet.js';
-import { SwimMachine } from '../../../../src/cluster/membership/machine/swim.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import type { DatagramSeal } from '../../../../src/cluster/membership/machine/datagram-seal.ts';
+import type { MemberGeneration } from '../../../../src/cluster/membership/machine/catalogue.ts';
+import type { SwimEffects } from '../../../../src/cluster/membership/machine/swim-effects.ts';
+import type { SwimSetup } from '../../../../src/cluster/membership/machine/swim-engine.ts';
+import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.ts';
+import { resolveSwimOptions, type SwimOptions } from '../../../../src/cluster/membership/machine/swim-options.ts';
+import { PacketReader, PacketWriter } from '../../../../src/cluster/membership/machine/packet.ts';
+import { SwimMachine } from '../../../../src/cluster/membership/machine/swim.ts';
 
 /** What one call of a machine caused, in words. */
 export interface Sent {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { DatagramSeal, type DatagramSealOptions } from '../../../../src/cluster/membership/machine/datagram-seal.js';
-import { KeyRing } from '../../../../src/cluster/membership/machine/gossip-keys.js';
-import { ReplayWindow } from '../../../../src/cluster/membership/machine/replay-window.js';
-import { NodeCipher } from '../../../../src/io/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { DatagramSeal, type DatagramSealOptions } from '../../../../src/cluster/membership/machine/datagram-seal.ts';
+import { KeyRing } from '../../../../src/cluster/membership/machine/gossip-keys.ts';
+import { ReplayWindow } from '../../../../src/cluster/membership/machine/replay-window.ts';
+import { NodeCipher } from '../../../../src/io/nodejs/node-cipher.ts';
+import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 const now = toMonotonicMs(0);
 const plain = Uint8Array.from({ length: 60 }, (_, index) => index);

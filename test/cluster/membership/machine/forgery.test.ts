@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { RecordMessage } from '../../../../src/cluster/membership/machine/messages.js';
-import { Bench, life } from './bench.js';
+import type { RecordMessage } from '../../../../src/cluster/membership/machine/messages.ts';
+import { Bench, life } from './bench.ts';
 
 const names = Array.from({ length: 20 }, (_, index) => `member-${index}`);
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { GossipOrder } from '../../../../src/cluster/membership/machine/gossip-order.js';
-import { Bench } from './bench.js';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { GossipOrder } from '../../../../src/cluster/membership/machine/gossip-order.ts';
+import { Bench } from './bench.ts';
 
 describe('the order of gossip targets', () => {
   it('picks each member once before it picks any twice, for any fanout', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Bench, life } from './bench.js';
+import { Bench, life } from './bench.ts';
 
 describe('a member that advertises a host name', () => {
   function createBench(): Bench {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { LocalHealth } from '../../../../src/cluster/membership/machine/local-health.js';
-import { Bench } from './bench.js';
+import { LocalHealth } from '../../../../src/cluster/membership/machine/local-health.ts';
+import { Bench } from './bench.ts';
 
 const others = ['a', 'b', 'c', 'd', 'e'];
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { MemberCatalogue } from '../../../../src/cluster/membership/machine/catalogue.js';
-import { leafBitsMax, MemberTable } from '../../../../src/cluster/membership/machine/member-table.js';
-import { permute, pickSlots, ProbeOrder } from '../../../../src/cluster/membership/machine/probe-order.js';
-import { Ring } from '../../../../src/cluster/membership/machine/ring.js';
-import { life } from './bench.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { MemberCatalogue } from '../../../../src/cluster/membership/machine/catalogue.ts';
+import { leafBitsMax, MemberTable } from '../../../../src/cluster/membership/machine/member-table.ts';
+import { permute, pickSlots, ProbeOrder } from '../../../../src/cluster/membership/machine/probe-order.ts';
+import { Ring } from '../../../../src/cluster/membership/machine/ring.ts';
+import { life } from './bench.ts';
 
 const now = toMonotonicMs(0);
 

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { DatagramSeal } from '../../../../src/cluster/membership/machine/datagram-seal.js';
-import { KeyRing } from '../../../../src/cluster/membership/machine/gossip-keys.js';
-import { decodePart, encodePart, partToBytes } from '../../../../src/cluster/membership/machine/message-codec.js';
-import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.js';
-import { PacketReader, PacketWriter } from '../../../../src/cluster/membership/machine/packet.js';
-import { anyMessage } from './arbitraries.js';
-import { NodeCipher } from '../../../../src/io/nodejs/node-cipher.js';
-import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
-import { Bench, life } from './bench.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { DatagramSeal } from '../../../../src/cluster/membership/machine/datagram-seal.ts';
+import { KeyRing } from '../../../../src/cluster/membership/machine/gossip-keys.ts';
+import { decodePart, encodePart, partToBytes } from '../../../../src/cluster/membership/machine/message-codec.ts';
+import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.ts';
+import { PacketReader, PacketWriter } from '../../../../src/cluster/membership/machine/packet.ts';
+import { anyMessage } from './arbitraries.ts';
+import { NodeCipher } from '../../../../src/io/nodejs/node-cipher.ts';
+import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.ts';
+import { Bench, life } from './bench.ts';
 
 /** A million for a night; on each change a tenth, and of sealed ones, which take a cipher call each, a fiftieth. */
 const given = process.env['SWIM_MUTATIONS'];

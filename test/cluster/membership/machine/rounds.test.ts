@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Bench, life } from './bench.js';
+import { Bench, life } from './bench.ts';
 
 const others = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j', 'k', 'l'];
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { SuspectNotices } from '../../../../src/cluster/membership/machine/suspect-notices.js';
-import { Suspicions } from '../../../../src/cluster/membership/machine/suspicion.js';
-import { resolveSwimOptions } from '../../../../src/cluster/membership/machine/swim-options.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { SuspectNotices } from '../../../../src/cluster/membership/machine/suspect-notices.ts';
+import { Suspicions } from '../../../../src/cluster/membership/machine/suspicion.ts';
+import { resolveSwimOptions } from '../../../../src/cluster/membership/machine/swim-options.ts';
 
 describe('the notices to a suspect', () => {
   const options = resolveSwimOptions({ suspicionMinMs: 4000 });

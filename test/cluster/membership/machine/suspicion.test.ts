@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { Dissemination } from '../../../../src/cluster/membership/machine/dissemination.js';
-import { resolveSwimOptions } from '../../../../src/cluster/membership/machine/swim-options.js';
-import { lanSwim, localSwim, wanSwim } from '../../../../src/cluster/membership/machine/swim-profiles.js';
-import { RoundTrips } from '../../../../src/cluster/membership/machine/round-trips.js';
-import { Suspicions, suspicionMs, suspicionTimes } from '../../../../src/cluster/membership/machine/suspicion.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { Dissemination } from '../../../../src/cluster/membership/machine/dissemination.ts';
+import { resolveSwimOptions } from '../../../../src/cluster/membership/machine/swim-options.ts';
+import { lanSwim, localSwim, wanSwim } from '../../../../src/cluster/membership/machine/swim-profiles.ts';
+import { RoundTrips } from '../../../../src/cluster/membership/machine/round-trips.ts';
+import { Suspicions, suspicionMs, suspicionTimes } from '../../../../src/cluster/membership/machine/suspicion.ts';
 
 const at = toMonotonicMs;
 

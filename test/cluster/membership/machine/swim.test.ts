@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.js';
-import { Bench, life } from './bench.js';
+import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.ts';
+import { Bench, life } from './bench.ts';
 
 const others = ['a', 'b', 'c', 'd', 'e'];
 

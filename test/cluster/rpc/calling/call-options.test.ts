@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
-import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.js';
-import { resolveRpcOptions } from '../../../../src/cluster/rpc/rpc-options.js';
-import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
-import { fromCredit, withOverflow } from '../../../../src/cluster/rpc/sources.js';
-import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
-import type { CreditRequest } from '../../../../src/cluster/rpc/credit-source.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.ts';
+import { resolveRpcOptions } from '../../../../src/cluster/rpc/rpc-options.ts';
+import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
+import { fromCredit, withOverflow } from '../../../../src/cluster/rpc/sources.ts';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
+import type { CreditRequest } from '../../../../src/cluster/rpc/credit-source.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const echo = defineService('echo', {
   version: '1.0.0',

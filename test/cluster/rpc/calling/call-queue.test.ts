@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { after, type MonotonicMs } from '../../../../src/base/clock.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { TimerWheel } from '../../../../src/base/time/timer-wheel.js';
-import { type ActiveCall, CallQueue, type QueuedCall } from '../../../../src/cluster/rpc/calling/call-queue.js';
-import { LiveList } from '../../../../src/base/collections/live-list.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { after, type MonotonicMs } from '../../../../src/base/clock.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { TimerWheel } from '../../../../src/base/time/timer-wheel.ts';
+import { type ActiveCall, CallQueue, type QueuedCall } from '../../../../src/cluster/rpc/calling/call-queue.ts';
+import { LiveList } from '../../../../src/base/collections/live-list.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('call queue', () => {
   it('behaves like a Set, and is active while it is not empty', async () => {

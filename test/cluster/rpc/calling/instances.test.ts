@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import type { InstanceEvent } from '../../../../src/cluster/rpc/api.js';
-import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
+import type { InstanceEvent } from '../../../../src/cluster/rpc/api.ts';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const read = call<string, string>();
 const v20 = defineService('clock', { version: '2.0.0', methods: { read } });

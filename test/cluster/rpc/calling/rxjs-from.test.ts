@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { BehaviorSubject, from, of, switchMap } from 'rxjs';
-import { defineService, stream } from '../../../../src/cluster/rpc/contract.js';
-import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
+import { defineService, stream } from '../../../../src/cluster/rpc/contract.ts';
+import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
 
-import { traceCalls } from '../../../../src/cluster/rpc/trace-calls.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { traceCalls } from '../../../../src/cluster/rpc/trace-calls.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const doors = defineService('doors', { version: '1.0.0', methods: { watch: stream<string, string>() } });
 const state = new BehaviorSubject('closed');

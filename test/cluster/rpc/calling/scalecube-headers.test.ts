@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { binaryHeaders, jsonHeaders } from '../../../../src/cluster/rpc/calling/scalecube-headers.js';
+import { binaryHeaders, jsonHeaders } from '../../../../src/cluster/rpc/calling/scalecube-headers.ts';
 
 describe('headers of ScaleCube', () => {
   const text = fc.string({ unit: 'grapheme' });

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { of } from 'rxjs';
-import { channel, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
-import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
-import { fromCredit } from '../../../../src/cluster/rpc/sources.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { channel, defineService, stream } from '../../../../src/cluster/rpc/contract.ts';
+import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
+import { fromCredit } from '../../../../src/cluster/rpc/sources.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const files = defineService('files', {
   version: '1.0.0',

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { lastValueFrom } from 'rxjs';
-import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
-import { call, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
-import { satisfiesVersion } from '../../../../src/cluster/rpc/machine/versions.js';
-import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.js';
-import type { ServiceRegistration } from '../../../../src/cluster/rpc/rpc-manager.js';
-import type { RpcOptions } from '../../../../src/cluster/rpc/rpc-options.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
+import { call, defineService, stream } from '../../../../src/cluster/rpc/contract.ts';
+import { satisfiesVersion } from '../../../../src/cluster/rpc/machine/versions.ts';
+import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
+import type { ServiceRegistration } from '../../../../src/cluster/rpc/rpc-manager.ts';
+import type { RpcOptions } from '../../../../src/cluster/rpc/rpc-options.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const shop = (version: string) =>
   defineService('shop', { version, methods: { get: call<void, string>(), list: stream<void, string>() } });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { Balancer, type Candidate, updateLatency } from '../../../../src/cluster/rpc/machine/balance.js';
-import { Breaker } from '../../../../src/cluster/rpc/machine/breaker.js';
-import { retryDefaults, RetryPolicy } from '../../../../src/cluster/rpc/machine/retry-policy.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { Balancer, type Candidate, updateLatency } from '../../../../src/cluster/rpc/machine/balance.ts';
+import { Breaker } from '../../../../src/cluster/rpc/machine/breaker.ts';
+import { retryDefaults, RetryPolicy } from '../../../../src/cluster/rpc/machine/retry-policy.ts';
 
 const at = toMonotonicMs;
 

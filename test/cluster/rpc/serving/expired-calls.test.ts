@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { EMPTY, lastValueFrom } from 'rxjs';
-import { call, channel, ClusterError, defineService, oneWay, stream } from '../../../../src/index.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { BusyMachine } from '../../../node/overload/busy-machine.js';
+import { call, channel, ClusterError, defineService, oneWay, stream } from '../../../../src/index.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { BusyMachine } from '../../../node/overload/busy-machine.ts';
 
 const bank = defineService('bank', {
   version: '1.0.0',

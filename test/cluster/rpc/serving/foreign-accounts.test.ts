@@ -1,24 +1,24 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.js';
-import { call, channel, defineService, stream as streamMethod } from '../../../../src/cluster/rpc/contract.js';
-import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/api.js';
-import { GuestLinks } from '../../../../src/cluster/link/guest-links.js';
-import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.js';
-import { LinkAccounts } from '../../../../src/cluster/rpc/serving/link-accounts.js';
-import { PayloadView } from '../../../../src/base/payload-view.js';
-import type { Codec } from '../../../../src/io/codec/api.js';
-import { foreignJsonCodec } from '../../../../src/io/codec/json-codec.js';
-import { emptyBytes } from '../../../../src/base/bytes.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { bytesToText, textToBytes } from '../../../../src/base/text.js';
-import { usageOf } from '../../../../src/host/node-usage.js';
-import type { ClusterNode, RsocketAccount } from '../../../../src/index.js';
-import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.js';
-import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
-import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { TurnCounter } from '../../../turn-counter.js';
+import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.ts';
+import { call, channel, defineService, stream as streamMethod } from '../../../../src/cluster/rpc/contract.ts';
+import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/api.ts';
+import { GuestLinks } from '../../../../src/cluster/link/guest-links.ts';
+import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.ts';
+import { LinkAccounts } from '../../../../src/cluster/rpc/serving/link-accounts.ts';
+import { PayloadView } from '../../../../src/base/payload-view.ts';
+import type { Codec } from '../../../../src/io/codec/api.ts';
+import { foreignJsonCodec } from '../../../../src/io/codec/json-codec.ts';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { bytesToText, textToBytes } from '../../../../src/base/text.ts';
+import { usageOf } from '../../../../src/host/node-usage.ts';
+import type { ClusterNode, RsocketAccount } from '../../../../src/index.ts';
+import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.ts';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
+import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { TurnCounter } from '../../../turn-counter.ts';
 
 const shop = defineService('shop', {
   version: '1.0.0',

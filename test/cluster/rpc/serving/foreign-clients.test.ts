@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { jsonCodec } from '../../../../src/io/codec/json-codec.js';
-import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.js';
-import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.js';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { must } from '../../../../src/base/assert.js';
-import { emptyBytes } from '../../../../src/base/bytes.js';
-import { bytesToText } from '../../../../src/base/text.js';
-import { type Links, streamErrorCodes } from '../../../../src/cluster/link/api.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { jsonCodec } from '../../../../src/io/codec/json-codec.ts';
+import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.ts';
+import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.ts';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import { bytesToText } from '../../../../src/base/text.ts';
+import { type Links, streamErrorCodes } from '../../../../src/cluster/link/api.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const clock = defineService('clock', {
   version: '1.0.0',

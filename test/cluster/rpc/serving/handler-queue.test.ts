@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mayHaveRun } from '../../../../src/base/errors.js';
-import { call, ClusterError, defineService } from '../../../../src/index.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { BusyMachine } from '../../../node/overload/busy-machine.js';
+import { mayHaveRun } from '../../../../src/base/errors.ts';
+import { call, ClusterError, defineService } from '../../../../src/index.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { BusyMachine } from '../../../node/overload/busy-machine.ts';
 
 const work = defineService('work', {
   version: '1.0.0',

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.js';
-import { readField } from '../../../../src/base/errors.js';
-import { eventually } from '../../../integration/process-fixture.js';
-import { startSmallHeaps } from '../../../small-heaps.js';
+import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import { eventually } from '../../../integration/process-fixture.ts';
+import { startSmallHeaps } from '../../../small-heaps.ts';
 
 const slow = defineService('slow', {
   version: '1.0.0',

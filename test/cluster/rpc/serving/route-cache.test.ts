@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'mocha';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/base/bytes.js';
-import { wireVersion } from '../../../../src/base/limits.js';
-import { PayloadView } from '../../../../src/base/payload-view.js';
-import { readCallMetadata, type Route, writeCallMetadata } from '../../../../src/cluster/rpc/call-metadata.js';
-import { type FoundHead, RouteCache } from '../../../../src/cluster/rpc/serving/route-cache.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/base/bytes.ts';
+import { wireVersion } from '../../../../src/base/limits.ts';
+import { PayloadView } from '../../../../src/base/payload-view.ts';
+import { readCallMetadata, type Route, writeCallMetadata } from '../../../../src/cluster/rpc/call-metadata.ts';
+import { type FoundHead, RouteCache } from '../../../../src/cluster/rpc/serving/route-cache.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 describe('route cache', () => {
   it('returns the same object for equal plain calls', () => {

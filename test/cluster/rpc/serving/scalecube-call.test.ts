@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { z } from 'zod';
-import { emptyBytes } from '../../../../src/base/bytes.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { bytesToText, textToBytes } from '../../../../src/base/text.js';
-import type { Link, StreamRequest } from '../../../../src/cluster/link/api.js';
-import { GuestLinks } from '../../../../src/cluster/link/guest-links.js';
-import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.js';
-import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
-import { binaryHeaders, jsonHeaders } from '../../../../src/cluster/rpc/calling/scalecube-headers.js';
-import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.js';
-import { defineError } from '../../../../src/cluster/rpc/define-error.js';
-import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
-import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
-import { key, TenantSite } from '../../access/tenant-site.js';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { bytesToText, textToBytes } from '../../../../src/base/text.ts';
+import type { Link, StreamRequest } from '../../../../src/cluster/link/api.ts';
+import { GuestLinks } from '../../../../src/cluster/link/guest-links.ts';
+import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.ts';
+import { encodeSetup } from '../../../../src/cluster/link/machine/setup.ts';
+import { binaryHeaders, jsonHeaders } from '../../../../src/cluster/rpc/calling/scalecube-headers.ts';
+import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.ts';
+import { defineError } from '../../../../src/cluster/rpc/define-error.ts';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
+import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.ts';
+import { key, TenantSite } from '../../access/tenant-site.ts';
 
 const soldOut = defineError<{ left: number }>('sold-out');
 const shop = defineService('shop', {

@@ -3,11 +3,11 @@ import { type } from 'arktype';
 import { lastValueFrom, of } from 'rxjs';
 import * as v from 'valibot';
 import * as z from 'zod';
-import { call, channel, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
-import type { SchemaIssue } from '../../../../src/cluster/rpc/serving/schema-check.js';
-import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { call, channel, defineService, stream } from '../../../../src/cluster/rpc/contract.ts';
+import type { SchemaIssue } from '../../../../src/cluster/rpc/serving/schema-check.ts';
+import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const zodOrder = z.object({ id: z.string(), readings: z.array(z.object({ celsius: z.number().max(30) })) });
 const valibotOrder = v.object({

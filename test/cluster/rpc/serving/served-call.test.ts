@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { Observable } from 'rxjs';
-import { CallScope } from '../../../../src/cluster/rpc/call-scope.js';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { ServerErrorLog } from '../../../../src/cluster/rpc/server-errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { LiveList } from '../../../../src/base/collections/live-list.js';
-import type { ServedMethod } from '../../../../src/cluster/rpc/serving/registration.js';
-import type { ResponsePort } from '../../../../src/cluster/rpc/serving/response-port.js';
-import { ServedCall } from '../../../../src/cluster/rpc/serving/served-call.js';
-import type { CallOptions } from '../../../../src/cluster/rpc/service-types.js';
-import { TurnClock } from '../../../../src/base/time/turn-clock.js';
-import { TimerWheel } from '../../../../src/base/time/timer-wheel.js';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { CallScope } from '../../../../src/cluster/rpc/call-scope.ts';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { ServerErrorLog } from '../../../../src/cluster/rpc/server-errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { LiveList } from '../../../../src/base/collections/live-list.ts';
+import type { ServedMethod } from '../../../../src/cluster/rpc/serving/registration.ts';
+import type { ResponsePort } from '../../../../src/cluster/rpc/serving/response-port.ts';
+import { ServedCall } from '../../../../src/cluster/rpc/serving/served-call.ts';
+import type { CallOptions } from '../../../../src/cluster/rpc/service-types.ts';
+import { TurnClock } from '../../../../src/base/time/turn-clock.ts';
+import { TimerWheel } from '../../../../src/base/time/timer-wheel.ts';
+import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const service = defineService('s', { version: '1.0.0', methods: { get: call<null, number>({}) } });
 

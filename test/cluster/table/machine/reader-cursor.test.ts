@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { OwnPart } from '../../../../src/cluster/table/machine/own-part.js';
-import { ReaderCursor } from '../../../../src/cluster/table/machine/reader-cursor.js';
-import { tableLimits } from '../../../../src/cluster/table/machine/table-limits.js';
-import { ByteWriter } from '../../../../src/base/bytes.js';
+import { OwnPart } from '../../../../src/cluster/table/machine/own-part.ts';
+import { ReaderCursor } from '../../../../src/cluster/table/machine/reader-cursor.ts';
+import { tableLimits } from '../../../../src/cluster/table/machine/table-limits.ts';
+import { ByteWriter } from '../../../../src/base/bytes.ts';
 
 describe('the cursor of a reader', () => {
   it('scans only a few revisions per chunk, even if later ones have replaced them', () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader } from '../../../../src/base/bytes.js';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import type { TableEffects } from '../../../../src/cluster/table/machine/table-effects.js';
-import { TableMachine } from '../../../../src/cluster/table/machine/table-machine.js';
-import { tableLimits, type TableLimits } from '../../../../src/cluster/table/machine/table-limits.js';
+import { ByteReader } from '../../../../src/base/bytes.ts';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import type { TableEffects } from '../../../../src/cluster/table/machine/table-effects.ts';
+import { TableMachine } from '../../../../src/cluster/table/machine/table-machine.ts';
+import { tableLimits, type TableLimits } from '../../../../src/cluster/table/machine/table-limits.ts';
 
 const writerId = { name: 'w', epoch: 10 };
 const readerId = { name: 'r', epoch: 20 };

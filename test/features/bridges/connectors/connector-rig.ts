@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as rest } from 'node:timers/promises';
 import { parse } from 'yaml';
-import { type ClusterNode, createNode, type NodeOptions } from '../../../../src/index.js';
-import { loadBridges } from '../../../../src/features/bridges/load-bridges.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
-import type { BridgeEndFixture } from '../../../../src/testing/index.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { eventually } from '../../../integration/process-fixture.js';
+import { type ClusterNode, createNode, type NodeOptions } from '../../../../src/index.ts';
+import { loadBridges } from '../../../../src/features/bridges/load-bridges.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import type { BridgeInfo } from '../../../../src/features/bridges/api.ts';
+import type { BridgeEndFixture } from '../../../../src/testing/index.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { eventually } from '../../../integration/process-fixture.ts';
 
 /** The time of the first report in these tests. */
 export const startMs = 1_790_000_000_123;

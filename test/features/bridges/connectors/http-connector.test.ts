@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { toJson } from '../../../../src/base/plain-json.js';
-import { toError } from '../../../../src/features/bridges/connectors/http/http-refusals.js';
-import { checkBridgeEnd } from '../../../../src/testing/index.js';
-import { EndRig, guideFile, readTls, startMs, tlsFiles } from './connector-rig.js';
+import { toJson } from '../../../../src/base/plain-json.ts';
+import { toError } from '../../../../src/features/bridges/connectors/http/http-refusals.ts';
+import { checkBridgeEnd } from '../../../../src/testing/index.ts';
+import { EndRig, guideFile, readTls, startMs, tlsFiles } from './connector-rig.ts';
 
 type Answer = (body: string, request: http.IncomingMessage) => [status: number, text?: string] | undefined;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as kafka from '@platformatic/kafka';
 import * as fc from 'fast-check';
-import { codecNames, compress, decompress } from '../../../../src/features/bridges/connectors/kafka/codecs.js';
-import { PartitionReading } from '../../../../src/features/bridges/connectors/kafka/partition-reading.js';
+import { codecNames, compress, decompress } from '../../../../src/features/bridges/connectors/kafka/codecs.ts';
+import { PartitionReading } from '../../../../src/features/bridges/connectors/kafka/partition-reading.ts';
 
 type Codec = (typeof codecNames)[number];
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as kafka from '@platformatic/kafka';
 import * as fc from 'fast-check';
-import { readResponse } from '../../../../src/features/bridges/connectors/kafka/produce.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { readResponse } from '../../../../src/features/bridges/connectors/kafka/produce.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 type Response = readonly (readonly [topic: string, partitions: readonly (readonly [number, number])[]])[];
 

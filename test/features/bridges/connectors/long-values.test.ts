@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { escape, format } from 'mysql2';
-import { countSteps, finishNow, type Sliced } from '../../../../src/base/time/slices.js';
-import type { BridgeMessage, BridgePlan } from '../../../../src/features/bridges/api/bridge.js';
-import { createInfluxFormat } from '../../../../src/features/bridges/connectors/http/influx-format.js';
-import { toCell, toLongCell } from '../../../../src/features/bridges/connectors/sql/cells.js';
-import type { ColumnType, Database } from '../../../../src/features/bridges/connectors/sql/database.js';
-import { fillStatement } from '../../../../src/features/bridges/connectors/sql/fill-statement.js';
-import { loadPostgresql } from '../../../../src/features/bridges/connectors/sql/postgresql.js';
-import { readRowMappings } from '../../../../src/features/bridges/connectors/sql/row-mapping.js';
-import { SqlTable } from '../../../../src/features/bridges/connectors/sql/sql-table.js';
-import { createFileTools } from '../../../../src/features/bridges/file-tools.js';
-import { Fields } from '../../../../src/features/bridges/file/fields.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { countSteps, finishNow, type Sliced } from '../../../../src/base/time/slices.ts';
+import type { BridgeMessage, BridgePlan } from '../../../../src/features/bridges/api/bridge.ts';
+import { createInfluxFormat } from '../../../../src/features/bridges/connectors/http/influx-format.ts';
+import { toCell, toLongCell } from '../../../../src/features/bridges/connectors/sql/cells.ts';
+import type { ColumnType, Database } from '../../../../src/features/bridges/connectors/sql/database.ts';
+import { fillStatement } from '../../../../src/features/bridges/connectors/sql/fill-statement.ts';
+import { loadPostgresql } from '../../../../src/features/bridges/connectors/sql/postgresql.ts';
+import { readRowMappings } from '../../../../src/features/bridges/connectors/sql/row-mapping.ts';
+import { SqlTable } from '../../../../src/features/bridges/connectors/sql/sql-table.ts';
+import { createFileTools } from '../../../../src/features/bridges/file-tools.ts';
+import { Fields } from '../../../../src/features/bridges/file/fields.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const readings = Array.from({ length: 10_000 }, (_, at) => ({ at }));
 

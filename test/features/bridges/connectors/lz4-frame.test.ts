@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readLz4Frame } from '../../../../src/features/bridges/connectors/lz4-frame.js';
+import { readLz4Frame } from '../../../../src/features/bridges/connectors/lz4-frame.ts';
 
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 200) };
 const text = 'reading 1, reading 2, reading 3, aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa, the end.';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { httpFields } from '../../../../src/features/bridges/connectors/options.js';
-import { createFileTools } from '../../../../src/features/bridges/file-tools.js';
-import { Fields } from '../../../../src/features/bridges/file/fields.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { httpFields } from '../../../../src/features/bridges/connectors/options.ts';
+import { createFileTools } from '../../../../src/features/bridges/file-tools.ts';
+import { Fields } from '../../../../src/features/bridges/file/fields.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('the fields of an HTTP bridge', () => {
   it('use the whole attached file as signing secret, and strip the line break from a header', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { BatchOutcome } from '../../../../src/features/bridges/connectors/outcome.js';
-import type { Clock } from '../../../../src/base/clock.js';
-import type { BridgeMessage } from '../../../../src/features/bridges/api/bridge.js';
+import { BatchOutcome } from '../../../../src/features/bridges/connectors/outcome.ts';
+import type { Clock } from '../../../../src/base/clock.ts';
+import type { BridgeMessage } from '../../../../src/features/bridges/api/bridge.ts';
 
 /** Sends a batch to a server that refuses each request with a bad message. A request takes 1 ms. */
 async function run(areBad: readonly boolean[], sendTimeoutMs: number) {

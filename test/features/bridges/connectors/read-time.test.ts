@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readTime } from '../../../../src/features/bridges/connectors/read-time.js';
+import { readTime } from '../../../../src/features/bridges/connectors/read-time.ts';
 
 describe('the timestamp of a value for a database', () => {
   const secondMs = Date.parse('2026-05-03T22:30:00Z');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as kafka from '@platformatic/kafka';
 import * as fc from 'fast-check';
-import { murmur2 } from '../../../../src/features/bridges/connectors/kafka/murmur2.js';
-import { recordsToBatch } from '../../../../src/features/bridges/connectors/kafka/record-batch.js';
+import { murmur2 } from '../../../../src/features/bridges/connectors/kafka/murmur2.ts';
+import { recordsToBatch } from '../../../../src/features/bridges/connectors/kafka/record-batch.ts';
 
 describe('the records for Kafka', () => {
   const text = fc.oneof(fc.string({ maxLength: 130, size: 'max' }), fc.string({ unit: 'grapheme' }));

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { Producer } from 'rocketmq-client-nodejs';
-import { silentLogger } from '../../../../src/base/logger.js';
-import type { BridgeCounters } from '../../../../src/features/bridges/api/bridge-results.js';
-import { checkBridgeEnd } from '../../../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from './connector-rig.js';
-import { FakeRocketmq } from './fake-rocketmq.js';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import type { BridgeCounters } from '../../../../src/features/bridges/api/bridge-results.ts';
+import { checkBridgeEnd } from '../../../../src/testing/index.ts';
+import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from './connector-rig.ts';
+import { FakeRocketmq } from './fake-rocketmq.ts';
 
 describe('the RocketMQ connector, with a fake proxy', () => {
   const rig = new EndRig();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { readRowMappings, type RowMapping } from '../../../../src/features/bridges/connectors/sql/row-mapping.js';
-import { createFileTools } from '../../../../src/features/bridges/file-tools.js';
-import { Fields } from '../../../../src/features/bridges/file/fields.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { readRowMappings, type RowMapping } from '../../../../src/features/bridges/connectors/sql/row-mapping.ts';
+import { createFileTools } from '../../../../src/features/bridges/file-tools.ts';
+import { Fields } from '../../../../src/features/bridges/file/fields.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 function read(...forwards: Record<string, unknown>[]): RowMapping[] {
   const tools = { ...createFileTools(new Simulator({ seed: 1 }), {}, true), options: { from: 'file' } } as const;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { EndRig } from './connector-rig.js';
+import { EndRig } from './connector-rig.ts';
 
 describe('the fields of a connector', () => {
   const rig = new EndRig();

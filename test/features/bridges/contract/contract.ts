@@ -1,9 +1,9 @@
 /** What every built-in end promises when a message or its server is bad. An end joins with one call of `checkContract` in a test file. */
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
-import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
-import type { EndRig } from '../connectors/connector-rig.js';
+import { readField } from '../../../../src/base/errors.ts';
+import type { BridgeInfo } from '../../../../src/features/bridges/api.ts';
+import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.ts';
+import type { EndRig } from '../connectors/connector-rig.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { builtInConnectors } from '../../../../src/features/bridges/built-in-connectors.js';
+import { builtInConnectors } from '../../../../src/features/bridges/built-in-connectors.ts';
 
 describe('the contract suite of bridges', () => {
   it('runs on every built-in connector', () => {

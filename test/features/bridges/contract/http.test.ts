@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { EndRig } from '../connectors/connector-rig.js';
-import { checkContract } from './contract.js';
+import { EndRig } from '../connectors/connector-rig.ts';
+import { checkContract } from './contract.ts';
 
 interface Posted {
   readonly topic: string;

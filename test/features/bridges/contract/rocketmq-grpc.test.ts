@@ -1,6 +1,6 @@
-import { EndRig } from '../connectors/connector-rig.js';
-import { FakeRocketmq } from '../connectors/fake-rocketmq.js';
-import { checkContract } from './contract.js';
+import { EndRig } from '../connectors/connector-rig.ts';
+import { FakeRocketmq } from '../connectors/fake-rocketmq.ts';
+import { checkContract } from './contract.ts';
 
 describe('a bridge to a fake RocketMQ proxy @slow', () => {
   const rig = new EndRig();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { initialProgress } from '../../../../src/features/bridges/machine/progress.js';
-import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.js';
-import { drawUnit, SeededRandom } from '../../../../src/base/random.js';
+import { initialProgress } from '../../../../src/features/bridges/machine/progress.ts';
+import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.ts';
+import { drawUnit, SeededRandom } from '../../../../src/base/random.ts';
 
 /** A window, and a server that takes a whole batch or nothing. Messages are known by their sequences. */
 class Bench {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { SeededRandom } from '../../../../src/base/random.js';
+import { SeededRandom } from '../../../../src/base/random.ts';
 import {
   bytesToProgress,
   fitProgress,
   initialProgress,
   progressToBytes,
-} from '../../../../src/features/bridges/machine/progress.js';
-import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.js';
-import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
+} from '../../../../src/features/bridges/machine/progress.ts';
+import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.ts';
+import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.ts';
 
 const rules = {
   batchMessages: 4,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
-import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
-import { BrokerFixture } from '../broker-fixture.js';
+import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.ts';
+import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.ts';
+import { BrokerFixture } from '../broker-fixture.ts';
 
 function rightsOf(text: string, user?: string, clientId = 'c1'): ReturnType<typeof aclFileToPermissions> {
   const file = readAclFile(text);

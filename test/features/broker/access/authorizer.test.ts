@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import type { IConnectPacket } from 'mqtt-packet';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { allPermissions } from '../../../../src/features/broker/access.js';
-import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { allPermissions } from '../../../../src/features/broker/access.ts';
+import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.ts';
 import {
   AuthorizerPermissions,
   type Authorizer,
   type AuthorizerDecision,
-} from '../../../../src/features/broker/access/authorizer-permissions.js';
-import { BrokerFixture, leave, message } from '../broker-fixture.js';
-import type { RawClient } from '../gateway/mqtt-fixture.js';
+} from '../../../../src/features/broker/access/authorizer-permissions.ts';
+import { BrokerFixture, leave, message } from '../broker-fixture.ts';
+import type { RawClient } from '../gateway/mqtt-fixture.ts';
 
 const answerMs = 100;
 const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };

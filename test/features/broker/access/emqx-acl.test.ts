@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
-import type { ClientNames } from '../../../../src/features/broker/access/topic-rules.js';
-import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
-import { anyCharacter } from '../../../any-character.js';
+import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.ts';
+import type { ClientNames } from '../../../../src/features/broker/access/topic-rules.ts';
+import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.ts';
+import { anyCharacter } from '../../../any-character.ts';
 
 function rightsOf(text: string, names: Partial<ClientNames> = {}): ReturnType<typeof aclFileToPermissions> {
   const file = readAclFile(text);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { DeviceLabels } from '../../../../src/cluster/access/device-labels.js';
-import { Principal } from '../../../../src/cluster/access/principal.js';
-import { createDeviceSet } from '../../../../src/cluster/access/scope.js';
-import { followLabelChanges } from '../../../../src/features/broker/access/follow-label-changes.js';
-import type { ConnectedClient } from '../../../../src/features/broker/broker-context.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { TurnCounter } from '../../../turn-counter.js';
+import { DeviceLabels } from '../../../../src/cluster/access/device-labels.ts';
+import { Principal } from '../../../../src/cluster/access/principal.ts';
+import { createDeviceSet } from '../../../../src/cluster/access/scope.ts';
+import { followLabelChanges } from '../../../../src/features/broker/access/follow-label-changes.ts';
+import type { ConnectedClient } from '../../../../src/features/broker/broker-context.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { TurnCounter } from '../../../turn-counter.ts';
 
 function start() {
   const clock = new Simulator({ seed: 1 });

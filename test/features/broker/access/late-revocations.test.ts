@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { LiveAccess } from '../../../../src/cluster/access/live-access.js';
-import { resolveAccess } from '../../../../src/cluster/access/options.js';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { deviceRevocationsOf, loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { holderContract } from '../../../../src/features/devices/directory/holders.js';
-import type { NodeOptions } from '../../../../src/index.js';
+import { LiveAccess } from '../../../../src/cluster/access/live-access.ts';
+import { resolveAccess } from '../../../../src/cluster/access/options.ts';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { deviceRevocationsOf, loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import { holderContract } from '../../../../src/features/devices/directory/holders.ts';
+import type { NodeOptions } from '../../../../src/index.ts';
 
 async function start(names: readonly string[], options: NodeOptions = {}) {
   const brokers = new SimBrokers(1, names, {}, options);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.js';
+import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.ts';
 
 describe('the limits of an MQTT client', () => {
   // Each packet has 100 bytes.

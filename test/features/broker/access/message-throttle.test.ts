@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { BrokerFixture, type BrokerFixtureOptions, leave, message } from '../broker-fixture.js';
-import type { RawClient } from '../gateway/mqtt-fixture.js';
+import { BrokerFixture, type BrokerFixtureOptions, leave, message } from '../broker-fixture.ts';
+import type { RawClient } from '../gateway/mqtt-fixture.ts';
 
 /** A broker that takes one message in a second. */
 async function start(options: BrokerFixtureOptions = {}) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import * as fc from 'fast-check';
-import { OwnedNames } from '../../../../src/features/broker/access/owned-names.js';
-import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.js';
+import { OwnedNames } from '../../../../src/features/broker/access/owned-names.ts';
+import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.ts';
 
 const own = `\${username}`;
 const authenticate = () => ({ kind: 'admitted' }) as const;

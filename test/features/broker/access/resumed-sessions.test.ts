@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { key, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
+import { key, subscribe, TenantSite } from '../../../cluster/access/tenant-site.ts';
 
 describe('a stored MQTT session that outlives a change of its account', () => {
   it('delivers nothing to the old key, and only what reduced permissions still allow', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { LiveAccess } from '../../../../src/cluster/access/live-access.js';
-import { type Account, resolveAccess } from '../../../../src/cluster/access/options.js';
-import type { DenyRule } from '../../../../src/features/broker/access/deny-list.js';
-import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.js';
+import { LiveAccess } from '../../../../src/cluster/access/live-access.ts';
+import { type Account, resolveAccess } from '../../../../src/cluster/access/options.ts';
+import type { DenyRule } from '../../../../src/features/broker/access/deny-list.ts';
+import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.ts';
 
 const sources = { hash: (bytes: Uint8Array): Uint8Array => bytes };
 const usual = { key: new Uint8Array(32), subscribe: ['/mqtt/a', '/mqtt/b'], view: ['metrics'] };

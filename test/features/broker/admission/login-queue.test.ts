@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
-import { after } from '../../../../src/base/clock.js';
-import { createAdmissionLayer } from '../../../../src/features/broker/admission/admission-layer.js';
-import { handshakesReadMax } from '../../../../src/io/transport/throttled-handshakes.js';
-import { LoginQueue } from '../../../../src/features/broker/admission/login-queue.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { after } from '../../../../src/base/clock.ts';
+import { createAdmissionLayer } from '../../../../src/features/broker/admission/admission-layer.ts';
+import { handshakesReadMax } from '../../../../src/io/transport/throttled-handshakes.ts';
+import { LoginQueue } from '../../../../src/features/broker/admission/login-queue.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** Clients that give up after `timeoutMs`, and a server that works on one login at a time, for `costMs`. */
 class Rig {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { after } from '../../../../src/base/clock.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withReplication } from '../../../../src/testing/sim-cluster.js';
-import { nodes } from '../cluster-fixture.js';
+import { after } from '../../../../src/base/clock.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { nodes } from '../cluster-fixture.ts';
 
 /** Each node checks one password at a time, beside its event loop. */
 const passwordMs = 50;

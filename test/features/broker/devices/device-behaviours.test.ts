@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/base/text.js';
-import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import type { DeviceCommandOptions, Devices } from '../../../../src/features/devices/api.js';
-import type { DeviceClientHandlers } from '../../../../src/features/devices/api/device.js';
-import { collect, endOf, watchStates, watchTopics } from '../../devices/directory/fleet-fixture.js';
-import { DeviceSite, lastCommandId } from './device-site.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { DeviceCommandOptions, Devices } from '../../../../src/features/devices/api.ts';
+import type { DeviceClientHandlers } from '../../../../src/features/devices/api/device.ts';
+import { collect, endOf, watchStates, watchTopics } from '../../devices/directory/fleet-fixture.ts';
+import { DeviceSite, lastCommandId } from './device-site.ts';
 
 /** One device of a product of its own. It connects to node a; all other clients and the program use `there`. */
 class Scene {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { DeviceSite } from './device-site.js';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { DeviceSite } from './device-site.ts';
 
 describe('the device list of a bridge', () => {
   it('takes a device offline that it no longer lists, until it lists it again', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { endOf } from '../../devices/directory/fleet-fixture.js';
-import { DeviceSite } from './device-site.js';
+import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { endOf } from '../../devices/directory/fleet-fixture.ts';
+import { DeviceSite } from './device-site.ts';
 
 const commands = 'application/+/device/+/command/+';
 const down = 'application/a1/device/e1/command/down';

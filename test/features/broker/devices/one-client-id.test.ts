@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { DeviceSite } from './device-site.js';
+import { DeviceSite } from './device-site.ts';
 
 describe('two clients with one id', () => {
   it('are logged once, unlike a client that replaces its own connection', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { total } from '../cluster-fixture.js';
-import { DeviceSite } from './device-site.js';
+import { total } from '../cluster-fixture.ts';
+import { DeviceSite } from './device-site.ts';
 
 describe('a report that the device gateway cannot read', () => {
   for (const [sender, text, refused] of [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { watchTopics } from '../../devices/directory/fleet-fixture.js';
-import { DeviceSite } from './device-site.js';
+import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { watchTopics } from '../../devices/directory/fleet-fixture.ts';
+import { DeviceSite } from './device-site.ts';
 
 /** A restart forgets what the protocol has in memory, so the second life gets another one. */
 async function start(name: string) {

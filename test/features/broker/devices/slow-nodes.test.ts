@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
-import { Holders } from '../../../../src/features/devices/directory/holders.js';
-import { DeviceSite } from './device-site.js';
+import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.ts';
+import { Holders } from '../../../../src/features/devices/directory/holders.ts';
+import { DeviceSite } from './device-site.ts';
 
 function never(): Promise<never> {
   return new Promise(() => undefined);

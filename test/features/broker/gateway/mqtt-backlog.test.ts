@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { Pending } from '../../../../src/base/pending.js';
-import type { MessageOutcome } from '../../../../src/features/devices/api/device.js';
-import { MqttFixture } from './mqtt-fixture.js';
+import { Pending } from '../../../../src/base/pending.ts';
+import type { MessageOutcome } from '../../../../src/features/devices/api/device.ts';
+import { MqttFixture } from './mqtt-fixture.ts';
 
 /** The first message of the client waits for `outcome`. */
 async function hangUp() {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { type ChannelOwner, MqttChannel } from '../../../../src/features/broker/gateway/mqtt-channel.js';
-import type { Connection } from '../../../../src/io/transport/connections.js';
-import { findWriteTimeSlice } from '../../../../src/io/transport/write-time-slice.js';
-import { SpentClock } from '../../../spent-clock.js';
+import { type ChannelOwner, MqttChannel } from '../../../../src/features/broker/gateway/mqtt-channel.ts';
+import type { Connection } from '../../../../src/io/transport/connections.ts';
+import { findWriteTimeSlice } from '../../../../src/io/transport/write-time-slice.ts';
+import { SpentClock } from '../../../spent-clock.ts';
 
 function open(clock: SpentClock, log: string[], onFrame: (bytes: Uint8Array) => void = () => undefined): MqttChannel {
   const connection: Connection = {

@@ -1,17 +1,17 @@
 import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet';
-import { MemoryNetwork } from '../../../../src/io/transport/memory-network.js';
-import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
-import type { MqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.js';
-import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.js';
-import type { Connection } from '../../../../src/io/transport/connections.js';
+import { MemoryNetwork } from '../../../../src/io/transport/memory-network.ts';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
+import type { MqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.ts';
+import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.ts';
+import type { Connection } from '../../../../src/io/transport/connections.ts';
 import type {
   DisconnectReason,
   DeviceClient,
   MessageOutcome,
   SubscribeOutcome,
   TransportMessage,
-} from '../../../../src/features/devices/api/device.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+} from '../../../../src/features/devices/api/device.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** An MQTT listener on a simulated network, and an owner of its clients that records all calls. */
 export class MqttFixture {

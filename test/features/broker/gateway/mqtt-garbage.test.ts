@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { isPublishTopic } from '../../../../src/features/broker/gateway/mqtt-packets.js';
-import { connectPacket, MqttFixture } from './mqtt-fixture.js';
-import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.js';
-import { readPacket } from '../../../../src/io/mqtt/machine/read-packet.js';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { isPublishTopic } from '../../../../src/features/broker/gateway/mqtt-packets.ts';
+import { connectPacket, MqttFixture } from './mqtt-fixture.ts';
+import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.ts';
+import { readPacket } from '../../../../src/io/mqtt/machine/read-packet.ts';
 
 /** Packets of every kind, whole and well formed; what is wrong with them is done to them below. */
 const samples: readonly Packet[] = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { connectAsync, type IConnackPacket } from 'mqtt';
-import { createMqttGateway, createNode } from '../../../../src/index.js';
+import { createMqttGateway, createNode } from '../../../../src/index.ts';
 
 describe('the MQTT server for devices only', () => {
   it('has no TLS, no WebSocket and no list of logins', async () => {

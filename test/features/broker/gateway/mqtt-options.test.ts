@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type MqttOptions, resolveMqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.js';
+import { type MqttOptions, resolveMqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.ts';
 
 const listen = { host: '127.0.0.1', port: 1883 };
 

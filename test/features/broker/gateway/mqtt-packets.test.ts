@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { generate } from 'mqtt-packet';
-import { checkPublishOptions } from '../../../../src/cluster/bus/publish-options.js';
-import { headersBytesMax, headersMax } from '../../../../src/base/limits.js';
-import { propertiesToHeaders } from '../../../../src/features/broker/gateway/mqtt-packets.js';
-import { countHop } from '../../../../src/features/rules/rule-hops.js';
-import { ruleMessage } from '../../../../src/testing/conformance/rule-node.js';
-import { readPublishStart } from '../../../../src/io/mqtt/machine/read-packet.js';
-import { writeAcknowledgement } from '../../../../src/io/mqtt/machine/write-packet.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { checkPublishOptions } from '../../../../src/cluster/bus/publish-options.ts';
+import { headersBytesMax, headersMax } from '../../../../src/base/limits.ts';
+import { propertiesToHeaders } from '../../../../src/features/broker/gateway/mqtt-packets.ts';
+import { countHop } from '../../../../src/features/rules/rule-hops.ts';
+import { ruleMessage } from '../../../../src/testing/conformance/rule-node.ts';
+import { readPublishStart } from '../../../../src/io/mqtt/machine/read-packet.ts';
+import { writeAcknowledgement } from '../../../../src/io/mqtt/machine/write-packet.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 describe('user properties of an MQTT message', () => {
   const ofCount = (count: number): Record<string, string> =>

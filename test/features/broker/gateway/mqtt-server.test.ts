@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import type { Packet } from 'mqtt-packet';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.js';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.ts';
 import type {
   Admission,
   ConnectAttempt,
   MessageOutcome,
   TransportMessage,
-} from '../../../../src/features/devices/api/device.js';
-import { type DeviceSide, checkNetworkComponent } from '../../../../src/testing/conformance/network-component.js';
-import { simulatedWaiter } from '../../../../src/testing/conformance/suite.js';
-import { connectPacket, deferred, MqttFixture, type RawClient } from './mqtt-fixture.js';
+} from '../../../../src/features/devices/api/device.ts';
+import { type DeviceSide, checkNetworkComponent } from '../../../../src/testing/conformance/network-component.ts';
+import { simulatedWaiter } from '../../../../src/testing/conformance/suite.ts';
+import { connectPacket, deferred, MqttFixture, type RawClient } from './mqtt-fixture.ts';
 
 describe('an MQTT listener', () => {
   describe('during admission', () => {

@@ -1,7 +1,7 @@
 /** Firmware cannot always be changed, so the gateway reads more than the standard allows. */
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { connectPacket, MqttFixture } from './mqtt-fixture.js';
+import { connectPacket, MqttFixture } from './mqtt-fixture.ts';
 
 const topic = [0, 1, 0x74];
 

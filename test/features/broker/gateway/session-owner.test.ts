@@ -1,9 +1,9 @@
-import type { DeviceClient } from '../../../../src/features/devices/api/device.js';
-import type { SessionRequest } from '../../../../src/features/devices/api/session-owner.js';
-import { checkSessionOwner } from '../../../../src/testing/conformance/session-owner.js';
-import { simulatedWaiter } from '../../../../src/testing/conformance/suite.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { RecordingOwner } from './mqtt-fixture.js';
+import type { DeviceClient } from '../../../../src/features/devices/api/device.ts';
+import type { SessionRequest } from '../../../../src/features/devices/api/session-owner.ts';
+import { checkSessionOwner } from '../../../../src/testing/conformance/session-owner.ts';
+import { simulatedWaiter } from '../../../../src/testing/conformance/suite.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { RecordingOwner } from './mqtt-fixture.ts';
 
 checkSessionOwner({ describe, it }, 'a program', () => {
   const clients = new Map<string, DeviceClient>();

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { levelsCover } from '../../../../src/io/mqtt/machine/topic-filter.js';
+import { levelsCover } from '../../../../src/io/mqtt/machine/topic-filter.ts';
 
 describe('a topic filter', () => {
   const matches = (filter: string, topic: string): boolean => levelsCover(filter.split('/'), topic.split('/'));

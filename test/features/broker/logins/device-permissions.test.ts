@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { createMqttBroker } from '../../../../src/features/broker/mqtt-broker.js';
-import { statusToLine } from '../../../../src/features/devices/commands/device-lines.js';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { allRights, key, publish, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
-import { message } from '../broker-fixture.js';
-import type { RawClient } from '../gateway/mqtt-fixture.js';
+import { createMqttBroker } from '../../../../src/features/broker/mqtt-broker.ts';
+import { statusToLine } from '../../../../src/features/devices/commands/device-lines.ts';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { allRights, key, publish, subscribe, TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { message } from '../broker-fixture.ts';
+import type { RawClient } from '../gateway/mqtt-fixture.ts';
 
 const text = `
 product: meter

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { hashSync } from 'bcryptjs';
-import { must } from '../../../../src/base/assert.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { findPasswordCheck } from '../../../../src/features/broker/logins/password-hashes.js';
+import { must } from '../../../../src/base/assert.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { findPasswordCheck } from '../../../../src/features/broker/logins/password-hashes.ts';
 
 describe('a bcrypt hash', () => {
   const check = async (hash: string, password: string): Promise<boolean> =>

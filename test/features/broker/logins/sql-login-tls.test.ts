@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import type { SqlLogin } from '../../../../src/features/broker/logins/login-options.js';
-import { codeOf, RealBrokers } from '../../../integration/real-brokers.js';
+import type { SqlLogin } from '../../../../src/features/broker/logins/login-options.ts';
+import { codeOf, RealBrokers } from '../../../integration/real-brokers.ts';
 
 /** The greeting of a MySQL server that offers every capability, and so also TLS. */
 const mysqlGreeting = ((): Buffer => {

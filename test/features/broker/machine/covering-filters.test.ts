@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { cover } from '../../../../src/features/broker/machine/slot/covering-filters.js';
+import { cover } from '../../../../src/features/broker/machine/slot/covering-filters.ts';
 
 describe('the filters of a route', () => {
   it('stay unchanged if and only if one of them covers the new filter', async () => {

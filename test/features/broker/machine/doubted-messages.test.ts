@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
-import { apply, createSlot, messageOf, sampleCommands, startMs } from './slot-fixture.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import type { Command } from '../../../../src/features/broker/machine/slot/commands.ts';
+import { apply, createSlot, messageOf, sampleCommands, startMs } from './slot-fixture.ts';
 
 function publish(topic: string, expiresAtMs?: number): Command {
   const expiresAt = expiresAtMs === undefined ? undefined : toMonotonicMs(expiresAtMs);

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import type { SlotRoute } from '../../../../src/features/broker/machine/slot/commands.js';
-import { cover } from '../../../../src/features/broker/machine/slot/covering-filters.js';
+import type { SlotRoute } from '../../../../src/features/broker/machine/slot/commands.ts';
+import { cover } from '../../../../src/features/broker/machine/slot/covering-filters.ts';
 import {
   filterHashesMax,
   FilterHashList,
   filterShapesMax,
   hashesToFilter,
-} from '../../../../src/features/broker/machine/slot/filter-hashes.js';
-import { decode, encode } from '../../../../src/features/broker/machine/slot/layout.js';
-import { requestLayout } from '../../../../src/features/broker/machine/slot/peer-wire.js';
-import { SlotRoutes } from '../../../../src/features/broker/machine/slot/slot-routes.js';
-import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
-import { apply, createSlot, sampleCommands } from './slot-fixture.js';
+} from '../../../../src/features/broker/machine/slot/filter-hashes.ts';
+import { decode, encode } from '../../../../src/features/broker/machine/slot/layout.ts';
+import { requestLayout } from '../../../../src/features/broker/machine/slot/peer-wire.ts';
+import { SlotRoutes } from '../../../../src/features/broker/machine/slot/slot-routes.ts';
+import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.ts';
+import { apply, createSlot, sampleCommands } from './slot-fixture.ts';
 
 function toRoute(slot: number, filters: readonly string[]): SlotRoute {
   const list = new FilterHashList();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { PeerReply, PeerRequest } from '../../../../src/features/broker/machine/slot/commands.js';
-import { decode, encode, type Layout } from '../../../../src/features/broker/machine/slot/layout.js';
-import { replyLayout, requestLayout } from '../../../../src/features/broker/machine/slot/peer-wire.js';
-import { recordLayouts } from '../../../../src/features/broker/machine/slot/records.js';
+import type { PeerReply, PeerRequest } from '../../../../src/features/broker/machine/slot/commands.ts';
+import { decode, encode, type Layout } from '../../../../src/features/broker/machine/slot/layout.ts';
+import { replyLayout, requestLayout } from '../../../../src/features/broker/machine/slot/peer-wire.ts';
+import { recordLayouts } from '../../../../src/features/broker/machine/slot/records.ts';
 
 const job = { source: 'job', number: 300 };
 const message = Uint8Array.of(1, 2, 3);

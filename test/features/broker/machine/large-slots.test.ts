@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { countSteps } from '../../../../src/base/time/slices.js';
-import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
-import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
-import { toEnvelope } from '../../../../src/features/broker/machine/slot/slot-delayed.js';
-import { messageToBytes } from '../../../../src/features/broker/machine/slot/stored-message.js';
-import { apply, applyPart, createSlot, messageOf, sampleCommands, startMs, toRequest } from './slot-fixture.js';
+import { countSteps } from '../../../../src/base/time/slices.ts';
+import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.ts';
+import type { Command } from '../../../../src/features/broker/machine/slot/commands.ts';
+import { toEnvelope } from '../../../../src/features/broker/machine/slot/slot-delayed.ts';
+import { messageToBytes } from '../../../../src/features/broker/machine/slot/stored-message.ts';
+import { apply, applyPart, createSlot, messageOf, sampleCommands, startMs, toRequest } from './slot-fixture.ts';
 
 const [open, subscribe] = sampleCommands;
 assert.ok(open?.kind === 'open' && subscribe !== undefined);

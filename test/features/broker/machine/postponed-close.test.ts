@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
-import type { Command, OpenCommand } from '../../../../src/features/broker/machine/slot/commands.js';
-import { apply, createSlot, messageOf, sampleCommands } from './slot-fixture.js';
+import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.ts';
+import type { Command, OpenCommand } from '../../../../src/features/broker/machine/slot/commands.ts';
+import { apply, createSlot, messageOf, sampleCommands } from './slot-fixture.ts';
 
 const [sampleOpen, subscribe] = sampleCommands;
 assert.ok(sampleOpen?.kind === 'open' && subscribe?.kind === 'subscribe');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { RemoteSession } from '../../../../src/features/broker/machine/remote-session.js';
-import { Message } from '../../../../src/io/mqtt/machine/message.js';
-import type { Qos } from '../../../../src/io/mqtt/machine/packets.js';
+import { RemoteSession } from '../../../../src/features/broker/machine/remote-session.ts';
+import { Message } from '../../../../src/io/mqtt/machine/message.ts';
+import type { Qos } from '../../../../src/io/mqtt/machine/packets.ts';
 
 /** The client gets six messages, `atOnce` at a time. Says for each of its answers whether it may wait. */
 function answer(receiveMax: number, qos: Qos, atOnce = 1): boolean[] {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { emptyBytes } from '../../../../src/base/bytes.js';
-import type { Delivery } from '../../../../src/features/broker/machine/delivery.js';
-import { Router } from '../../../../src/features/broker/machine/router.js';
-import type { ClientSession, Subscription } from '../../../../src/features/broker/machine/session.js';
-import { Message } from '../../../../src/io/mqtt/machine/message.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import type { Delivery } from '../../../../src/features/broker/machine/delivery.ts';
+import { Router } from '../../../../src/features/broker/machine/router.ts';
+import type { ClientSession, Subscription } from '../../../../src/features/broker/machine/session.ts';
+import { Message } from '../../../../src/io/mqtt/machine/message.ts';
 
 function open() {
   const router = new Router();

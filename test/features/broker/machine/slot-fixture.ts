@@ -1,18 +1,18 @@
-import { finishNow } from '../../../../src/base/time/slices.js';
+import { finishNow } from '../../../../src/base/time/slices.ts';
 import assert from 'node:assert/strict';
-import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.js';
-import { type BrokerLimits, brokerLimits } from '../../../../src/features/broker/options.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { RetainedIndex } from '../../../../src/features/broker/cluster/retained-index.js';
-import { StoredSubscribers } from '../../../../src/features/broker/cluster/stored-subscribers.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import type { MessageFields } from '../../../../src/io/mqtt/machine/message.js';
-import { applyCommands } from '../../../../src/features/broker/machine/slot/apply-commands.js';
-import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
-import type { SlotResponse, Command, CommandsRequest } from '../../../../src/features/broker/machine/slot/commands.js';
-import type { SlotHost } from '../../../../src/features/broker/machine/slot/slot-host.js';
-import { messageToBytes } from '../../../../src/features/broker/machine/slot/stored-message.js';
-import { read } from '../../../../src/config/read.js';
+import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.ts';
+import { type BrokerLimits, brokerLimits } from '../../../../src/features/broker/options.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { RetainedIndex } from '../../../../src/features/broker/cluster/retained-index.ts';
+import { StoredSubscribers } from '../../../../src/features/broker/cluster/stored-subscribers.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import type { MessageFields } from '../../../../src/io/mqtt/machine/message.ts';
+import { applyCommands } from '../../../../src/features/broker/machine/slot/apply-commands.ts';
+import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.ts';
+import type { SlotResponse, Command, CommandsRequest } from '../../../../src/features/broker/machine/slot/commands.ts';
+import type { SlotHost } from '../../../../src/features/broker/machine/slot/slot-host.ts';
+import { messageToBytes } from '../../../../src/features/broker/machine/slot/stored-message.ts';
+import { read } from '../../../../src/config/read.ts';
 
 export const startMs = 1_767_225_600_000;
 

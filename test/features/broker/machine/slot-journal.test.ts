@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { keyPrefixes } from '../../../../src/features/broker/machine/slot/records.js';
-import { createSlot, startMs } from './slot-fixture.js';
+import { keyPrefixes } from '../../../../src/features/broker/machine/slot/records.ts';
+import { createSlot, startMs } from './slot-fixture.ts';
 
 describe('the stamps of a busy slot', () => {
   it('are stored ten times a second, and the next owner starts above all of them', () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { Usage } from '../../../../src/cluster/access/usage.js';
-import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
-import { responseToCode } from '../../../../src/features/broker/cluster/slot-outbox.js';
-import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
-import { codes } from '../../../../src/io/mqtt/machine/reason-codes.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { apply, createSlot, messageOf, sampleCommands } from './slot-fixture.js';
+import { Usage } from '../../../../src/cluster/access/usage.ts';
+import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.ts';
+import { responseToCode } from '../../../../src/features/broker/cluster/slot-outbox.ts';
+import type { Command } from '../../../../src/features/broker/machine/slot/commands.ts';
+import { codes } from '../../../../src/io/mqtt/machine/reason-codes.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { apply, createSlot, messageOf, sampleCommands } from './slot-fixture.ts';
 
 const message = messageOf('t/1', 'x', { qos: 1, publisher: 'sender' });
 const terms = { qos: 1, retain: false, subscriptionIds: undefined, shared: undefined } as const;

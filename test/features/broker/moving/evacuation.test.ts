@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
-import { drain } from '../../../../src/host/operations-service/drain.js';
-import { readinessOf } from '../../../../src/host/readiness.js';
-import { codes } from '../../../../src/io/mqtt/machine/reason-codes.js';
-import { withReplication } from '../../../../src/testing/sim-cluster.js';
-import { connect, nodes } from '../cluster-fixture.js';
-import { RoamingFleet } from './roaming-fleet.js';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { drain } from '../../../../src/host/operations-service/drain.ts';
+import { readinessOf } from '../../../../src/host/readiness.ts';
+import { codes } from '../../../../src/io/mqtt/machine/reason-codes.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { connect, nodes } from '../cluster-fixture.ts';
+import { RoamingFleet } from './roaming-fleet.ts';
 
 describe('a node that stops with many MQTT clients @slow', function () {
   this.timeout(360_000);

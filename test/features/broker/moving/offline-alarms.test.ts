@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { brokerContract } from '../../../../src/features/broker/operations.js';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { type SimClientOptions, SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { runRuleText } from '../../rules/cluster-rules.js';
-import { DeviceSite } from '../devices/device-site.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { brokerContract } from '../../../../src/features/broker/operations.ts';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { runRuleText } from '../../rules/cluster-rules.ts';
+import { DeviceSite } from '../devices/device-site.ts';
 
 /** An MQTT client that publishes `messages` as retained ones after each connect. */
 function announcing(clientId: string, will: [string, string], messages: Record<string, string>): SimClientOptions {

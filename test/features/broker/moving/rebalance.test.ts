@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import type { RebalanceReport, RebalanceRequest } from '../../../../src/features/broker/admin-rows.js';
-import { brokerContract } from '../../../../src/features/broker/operations.js';
-import { nodes, total } from '../cluster-fixture.js';
-import { DeviceSite } from '../devices/device-site.js';
-import { RoamingFleet } from './roaming-fleet.js';
+import { readField } from '../../../../src/base/errors.ts';
+import type { RebalanceReport, RebalanceRequest } from '../../../../src/features/broker/admin-rows.ts';
+import { brokerContract } from '../../../../src/features/broker/operations.ts';
+import { nodes, total } from '../cluster-fixture.ts';
+import { DeviceSite } from '../devices/device-site.ts';
+import { RoamingFleet } from './roaming-fleet.ts';
 
 function begin({ brokers }: RoamingFleet, request: Partial<RebalanceRequest> = {}): Promise<RebalanceReport> {
   const client = brokers.cluster.node('b').rpc.client(brokerContract);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
-import { Holders } from '../../../../src/features/devices/directory/holders.js';
-import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.js';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { type DeviceOptions, MqttDevice } from '../../../comparison/mqtt-device.js';
-import { outcomeOf } from '../../../comparison/outcome-of.js';
-import { Site } from '../../../comparison/site.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
+import { Holders } from '../../../../src/features/devices/directory/holders.ts';
+import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { type DeviceOptions, MqttDevice } from '../../../comparison/mqtt-device.ts';
+import { outcomeOf } from '../../../comparison/outcome-of.ts';
+import { Site } from '../../../comparison/site.ts';
 
 const rules = `
 kind: rule

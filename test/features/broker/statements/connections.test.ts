@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesOf, expectPackets, next, publish, statements } from './statement-fixture.js';
+import { bytesOf, expectPackets, next, publish, statements } from './statement-fixture.ts';
 
 const will = { topic: 'will', payload: Buffer.from('gone'), qos: 1, retain: false } as const;
 const badText = [0, 3, 0xed, 0xa0, 0x80];

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { bytesOf, expectPackets, next, publish, statements } from './statement-fixture.js';
+import { bytesOf, expectPackets, next, publish, statements } from './statement-fixture.ts';
 
 describe('the normative statements of MQTT about subscriptions', () => {
   statements(

@@ -6,9 +6,9 @@ import {
   eventTopic,
   onlinePattern,
   onlineTopic,
-} from '../../../../src/features/devices/api/device-topic.js';
-import { parsePattern, readCaptures, segmentToText } from '../../../../src/base/topic.js';
-import { anyCharacter } from '../../../any-character.js';
+} from '../../../../src/features/devices/api/device-topic.ts';
+import { parsePattern, readCaptures, segmentToText } from '../../../../src/base/topic.ts';
+import { anyCharacter } from '../../../any-character.ts';
 
 const name = fc.string({ minLength: 1, maxLength: 64, unit: anyCharacter });
 

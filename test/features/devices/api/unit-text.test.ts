@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { unitToText } from '../../../../src/features/devices/api/unit-text.js';
+import { unitToText } from '../../../../src/features/devices/api/unit-text.ts';
 
 describe('the display form of a unit', () => {
   it('is the common symbol for a known code, and any other string unchanged', () => {

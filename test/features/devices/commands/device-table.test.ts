@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { parse } from 'csv-parse/sync';
 import * as fc from 'fast-check';
-import type { ExportedDevice } from '../../../../src/features/devices/api.js';
-import { DeviceTable, toJsonLine } from '../../../../src/features/devices/commands/device-table.js';
-import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
-import { changeEntry } from '../../../../src/features/devices/directory/device-entry.js';
-import { refToName } from '../../../../src/features/devices/directory/device-name.js';
+import type { ExportedDevice } from '../../../../src/features/devices/api.ts';
+import { DeviceTable, toJsonLine } from '../../../../src/features/devices/commands/device-table.ts';
+import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.ts';
+import { changeEntry } from '../../../../src/features/devices/directory/device-entry.ts';
+import { refToName } from '../../../../src/features/devices/directory/device-name.ts';
 
 const signs = `=+-@'" ,;\t\n\r#/%.:a0ä\u202e\ufeff`.split('');
 const pieces = [...signs, 's', 'id', '# ', ' (json)', '1E+15', '="7"', 'true', 'p/', '__proto__'];

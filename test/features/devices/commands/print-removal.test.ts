@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { printRemoval } from '../../../../src/features/devices/commands/print-removal.js';
+import { printRemoval } from '../../../../src/features/devices/commands/print-removal.ts';
 
 describe('the output of device rm', () => {
   it('says only that the erasure of a history is queued, and has the same JSON in every case', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { errorText, withoutCode } from '../../../../src/base/errors.js';
-import type { ProductModel } from '../../../../src/features/devices/api/product.js';
-import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
-import { SettingTypoDetector } from '../../../../src/features/devices/commands/setting-cells.js';
-import { checkSettings } from '../../../../src/features/devices/models/check-settings.js';
+import { errorText, withoutCode } from '../../../../src/base/errors.ts';
+import type { ProductModel } from '../../../../src/features/devices/api/product.ts';
+import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.ts';
+import { SettingTypoDetector } from '../../../../src/features/devices/commands/setting-cells.ts';
+import { checkSettings } from '../../../../src/features/devices/models/check-settings.ts';
 
 const boiler: ProductModel = {
   name: 'boiler',

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { converge } from '../../../../bench/devices/converge.js';
-import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { DesiredCache } from '../../../../src/features/devices/desired/desired-cache.js';
-import { reconcilerLimits } from '../../../../src/features/devices/desired/desired-reconciler.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { stateOf, Thing } from './desired-fixture.js';
+import { converge } from '../../../../bench/devices/converge.ts';
+import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { DesiredCache } from '../../../../src/features/devices/desired/desired-cache.ts';
+import { reconcilerLimits } from '../../../../src/features/devices/desired/desired-reconciler.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { stateOf, Thing } from './desired-fixture.ts';
 
 const hourMs = 3_600_000;
 

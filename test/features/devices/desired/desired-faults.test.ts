@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { type ClusterCopy, copyCluster } from '../../../../src/features/operations/copy-cluster.js';
-import { SimFiles } from '../../../../src/testing/sim-files.js';
-import { placementOf } from '../../../../src/state/placement/feature.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
-import { startFleet } from '../directory/fleet-fixture.js';
-import { stateOf, Thing } from './desired-fixture.js';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { type ClusterCopy, copyCluster } from '../../../../src/features/operations/copy-cluster.ts';
+import { SimFiles } from '../../../../src/testing/sim-files.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { startFleet } from '../directory/fleet-fixture.ts';
+import { stateOf, Thing } from './desired-fixture.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
 const names = Array.from({ length: 24 }, (_, at) => `p/d${at}`);

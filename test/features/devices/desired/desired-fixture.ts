@@ -1,12 +1,12 @@
-import { after } from '../../../../src/base/clock.js';
-import { readField } from '../../../../src/base/errors.js';
-import { bytesToText } from '../../../../src/base/text.js';
-import type { TransportMessage } from '../../../../src/features/devices/api/device.js';
-import { productsOf } from '../../../../src/features/devices/api/node-products.js';
-import type { ProductModel } from '../../../../src/features/devices/api/product.js';
-import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { SimDevice, type SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { after } from '../../../../src/base/clock.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import { bytesToText } from '../../../../src/base/text.ts';
+import type { TransportMessage } from '../../../../src/features/devices/api/device.ts';
+import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
+import type { ProductModel } from '../../../../src/features/devices/api/product.ts';
+import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.ts';
+import { SimDevice, type SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 /** What a device does with a `write`. `forget`: it replies, and reports nothing. */
 export type Manner = 'obey' | 'refuse' | 'forget' | 'ignore';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { key, TenantSite } from '../../../cluster/access/tenant-site.js';
+import { key, TenantSite } from '../../../cluster/access/tenant-site.ts';
 
 describe('the desired values of accounts', function accounts() {
   this.timeout(120_000);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { EdgePair } from '../../edge/edge-pair.js';
-import { startFleet } from '../directory/fleet-fixture.js';
-import { FakeClient } from '../fake-client.js';
-import { hex, Site } from '../network/listeners/site.js';
-import { stateOf, Thing } from './desired-fixture.js';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { EdgePair } from '../../edge/edge-pair.ts';
+import { startFleet } from '../directory/fleet-fixture.ts';
+import { FakeClient } from '../fake-client.ts';
+import { hex, Site } from '../network/listeners/site.ts';
+import { stateOf, Thing } from './desired-fixture.ts';
 
 async function startWith(
   name: string,

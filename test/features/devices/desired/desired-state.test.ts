@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import type { DeviceFilter } from '../../../../src/features/devices/api.js';
-import { deviceServices } from '../../../../src/features/devices/api/device-services.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { placementOf } from '../../../../src/state/placement/feature.js';
-import { collect, startFleet, watchTopics } from '../directory/fleet-fixture.js';
-import { addProduct, stateOf, Thing } from './desired-fixture.js';
+import { readField } from '../../../../src/base/errors.ts';
+import type { DeviceFilter } from '../../../../src/features/devices/api.ts';
+import { deviceServices } from '../../../../src/features/devices/api/device-services.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
+import { collect, startFleet, watchTopics } from '../directory/fleet-fixture.ts';
+import { addProduct, stateOf, Thing } from './desired-fixture.ts';
 
 const limit = { type: 'number', max: 100, write: true } as const;
 

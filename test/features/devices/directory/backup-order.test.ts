@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type NodeLocation, orderBackups } from '../../../../src/features/devices/directory/backups/backup-order.js';
+import { type NodeLocation, orderBackups } from '../../../../src/features/devices/directory/backups/backup-order.ts';
 
 /** Each node is `name host zone`. Returns the first backup of each. */
 function listFirstBackups(...nodes: string[]): string {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { endOf, startFleet } from './fleet-fixture.js';
+import { endOf, startFleet } from './fleet-fixture.ts';
 
 /** Enough devices that each node owns the record of at least one. */
 const names = Array.from({ length: 12 }, (_, n) => `p/d${n}`);

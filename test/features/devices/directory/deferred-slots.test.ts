@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { DeferredSlots } from '../../../../src/features/devices/directory/deferred-slots.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { DeferredSlots } from '../../../../src/features/devices/directory/deferred-slots.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** Lets devices report at `startMs`. `waits` gets the time after which each is sent. */
 async function defer(devices: number, startMs: number) {

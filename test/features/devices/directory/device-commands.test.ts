@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
-import { ClusterError, mayHaveRun, readField } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.js';
-import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
+import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.ts';
+import { ClusterError, mayHaveRun, readField } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.ts';
+import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
 
 describe('commands from any node', () => {
   it('return the reply or the actual reason for the failure', async () => {

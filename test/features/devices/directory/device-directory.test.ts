@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
-import { createMsgpackCodec, createViewingCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { nameToRef, refToName } from '../../../../src/features/devices/directory/device-name.js';
-import { DirectoryWire, hashHolder, readHeader } from '../../../../src/features/devices/directory/device-record.js';
-import { devicesContract } from '../../../../src/features/devices/operations.js';
-import type { Devices } from '../../../../src/features/devices/api.js';
-import { addProduct } from '../desired/desired-fixture.js';
-import { collect, startFleet, watchTopics } from './fleet-fixture.js';
+import { createMsgpackCodec, createViewingCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { nameToRef, refToName } from '../../../../src/features/devices/directory/device-name.ts';
+import { DirectoryWire, hashHolder, readHeader } from '../../../../src/features/devices/directory/device-record.ts';
+import { devicesContract } from '../../../../src/features/devices/operations.ts';
+import type { Devices } from '../../../../src/features/devices/api.ts';
+import { addProduct } from '../desired/desired-fixture.ts';
+import { collect, startFleet, watchTopics } from './fleet-fixture.ts';
 
 describe('the device directory', () => {
   it('changes only what is given, never shows secrets, and survives a power failure', async () => {

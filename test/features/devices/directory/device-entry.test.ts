@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { changeEntry, checkEntry } from '../../../../src/features/devices/directory/device-entry.js';
-import { checkFilter } from '../../../../src/features/devices/directory/device-lists.js';
+import { changeEntry, checkEntry } from '../../../../src/features/devices/directory/device-entry.ts';
+import { checkFilter } from '../../../../src/features/devices/directory/device-lists.ts';
 
 const texts = (length: number, text = 'v'): Record<string, string> =>
   Object.fromEntries(Array.from({ length }, (_, at) => [at.toString(36), text]));

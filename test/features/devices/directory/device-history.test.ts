@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { StreamSettings } from '../../../../src/state/streams/api.js';
-import { Plant } from '../../../state/resources/plant.js';
+import type { StreamSettings } from '../../../../src/state/streams/api.ts';
+import { Plant } from '../../../state/resources/plant.ts';
 
 const topics = ['/device/**'];
 

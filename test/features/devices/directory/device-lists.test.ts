@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import type { DevicePage, DeviceQuery } from '../../../../src/features/devices/api.js';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import type { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
-import { eachPage } from '../../../../src/host/operations/paging.js';
-import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
-import { collect, startFleet } from './fleet-fixture.js';
+import { must } from '../../../../src/base/assert.ts';
+import type { DevicePage, DeviceQuery } from '../../../../src/features/devices/api.ts';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import type { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.ts';
+import { eachPage } from '../../../../src/host/operations/paging.ts';
+import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.ts';
+import { collect, startFleet } from './fleet-fixture.ts';
 
 describe('the list of devices', () => {
   const names = ['a', 'b', 'b-c']

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/base/text.js';
-import type { LoginDeps } from '../../../../src/features/broker/logins/login-deps.js';
-import { createTokenLogin } from '../../../../src/features/broker/logins/token-login.js';
-import { limitGuesses } from '../../../../src/features/devices/api/limit-guesses.js';
-import { RecordIndex } from '../../../../src/features/devices/directory/record-index.js';
-import { guessesOf } from '../../../../src/host/node-guesses.js';
-import { startFleet } from './fleet-fixture.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import type { LoginDeps } from '../../../../src/features/broker/logins/login-deps.ts';
+import { createTokenLogin } from '../../../../src/features/broker/logins/token-login.ts';
+import { limitGuesses } from '../../../../src/features/devices/api/limit-guesses.ts';
+import { RecordIndex } from '../../../../src/features/devices/directory/record-index.ts';
+import { guessesOf } from '../../../../src/host/node-guesses.ts';
+import { startFleet } from './fleet-fixture.ts';
 
 describe('token logins', () => {
   const find = Reflect.get(RecordIndex.prototype, 'find');

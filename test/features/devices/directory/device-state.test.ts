@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { loseNode } from '../../../../bench/devices/lose-node.js';
-import { nameToRef } from '../../../../src/features/devices/directory/device-name.js';
-import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
-import { findCommandError, findWatchErrors } from '../../../../src/testing/scenarios/devices/devices-checker.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { withReplication } from '../../../../src/testing/sim-cluster.js';
-import { EdgePair } from '../../edge/edge-pair.js';
-import { endOf, startFleet, watchStates, watchTopics } from './fleet-fixture.js';
+import { loseNode } from '../../../../bench/devices/lose-node.ts';
+import { nameToRef } from '../../../../src/features/devices/directory/device-name.ts';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import type { DeviceProtocol } from '../../../../src/features/devices/api/device.ts';
+import { findCommandError, findWatchErrors } from '../../../../src/testing/scenarios/devices/devices-checker.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { EdgePair } from '../../edge/edge-pair.ts';
+import { endOf, startFleet, watchStates, watchTopics } from './fleet-fixture.ts';
 
 const names = Array.from({ length: 24 }, (_, index) => `p/d${index + 10}`);
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { after } from '../../../../src/base/clock.js';
-import { createDirectoryBudget } from '../../../../src/features/devices/directory/directory-budget.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { after } from '../../../../src/base/clock.ts';
+import { createDirectoryBudget } from '../../../../src/features/devices/directory/directory-budget.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('the throttle of the directory', () => {
   for (const [turnMs, expected] of [

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { RecordBytes } from '../../../../src/cluster/access/record-bytes.js';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
-import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
-import { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.js';
-import { withReplication } from '../../../../src/testing/sim-cluster.js';
-import { startFleet } from './fleet-fixture.js';
+import { RecordBytes } from '../../../../src/cluster/access/record-bytes.ts';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.ts';
+import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.ts';
+import { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { startFleet } from './fleet-fixture.ts';
 
 type Site = Awaited<ReturnType<typeof startFleet>>;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { deviceRevocationsOf } from '../../../../src/features/devices/api/directory.js';
-import { startFleet } from './fleet-fixture.js';
+import { deviceRevocationsOf } from '../../../../src/features/devices/api/directory.ts';
+import { startFleet } from './fleet-fixture.ts';
 
 describe('a node that was unreachable', () => {
   it('revokes the logins of a device that got a new secret meanwhile, and no others', async () => {

@@ -1,12 +1,12 @@
-import { readField } from '../../../../src/base/errors.js';
-import type { ClusterNode } from '../../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { productsOf } from '../../../../src/features/devices/api/node-products.js';
-import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
-import type { DeviceFilter, Devices } from '../../../../src/features/devices/api.js';
-import type { Checked, ProductPolicy } from '../../../../src/features/devices/api/product.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { readField } from '../../../../src/base/errors.ts';
+import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
+import type { DeviceProtocol } from '../../../../src/features/devices/api/device.ts';
+import type { DeviceFilter, Devices } from '../../../../src/features/devices/api.ts';
+import type { Checked, ProductPolicy } from '../../../../src/features/devices/api/product.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 interface FleetSetup {
   /** The policy of the product `p`. It refuses the command `wrong`. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { healthyDisk } from '../../../../src/testing/sim-disk.js';
-import { startFleet, watchStates } from './fleet-fixture.js';
+import { healthyDisk } from '../../../../src/testing/sim-disk.ts';
+import { startFleet, watchStates } from './fleet-fixture.ts';
 
 describe('the directory of devices on full disks', () => {
   it('reports the missed changes once there is space again', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { must } from '../../../../src/base/assert.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 const refusal = { code: 'overloaded', message: /records of devices have nearly filled the memory/ };
 const long = 'x'.repeat(3000);

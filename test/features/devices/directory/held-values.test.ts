@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { HeldValues } from '../../../../src/features/devices/directory/backups/held-values.js';
-import type { SavedValues } from '../../../../src/features/devices/directory/backups/saved-values.js';
-import type { ValueLog } from '../../../../src/features/devices/directory/backups/value-log.js';
-import type { Owners } from '../../../../src/features/devices/directory/directory-calls.js';
-import type { DirectoryContext } from '../../../../src/features/devices/directory/directory-context.js';
+import { HeldValues } from '../../../../src/features/devices/directory/backups/held-values.ts';
+import type { SavedValues } from '../../../../src/features/devices/directory/backups/saved-values.ts';
+import type { ValueLog } from '../../../../src/features/devices/directory/backups/value-log.ts';
+import type { Owners } from '../../../../src/features/devices/directory/directory-calls.ts';
+import type { DirectoryContext } from '../../../../src/features/devices/directory/directory-context.ts';
 
 describe('the backup of latest values', () => {
   it('confirms none after it has stopped, because it would not store them', async () => {

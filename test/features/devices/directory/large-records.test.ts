@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
-import { CommandQueue } from '../../../../src/features/devices/directory/queued/command-queue.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.ts';
+import { CommandQueue } from '../../../../src/features/devices/directory/queued/command-queue.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 describe('devices whose queued commands make their records large', () => {
   afterEach(() => mock.restoreAll());

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { isSmall } from '../../../../src/features/devices/directory/activity.js';
-import { findGoodValues } from '../../../../src/features/devices/directory/good-values.js';
-import { NodeDevices } from '../../../../src/features/devices/directory/node-devices.js';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { startFleet } from './fleet-fixture.js';
+import { isSmall } from '../../../../src/features/devices/directory/activity.ts';
+import { findGoodValues } from '../../../../src/features/devices/directory/good-values.ts';
+import { NodeDevices } from '../../../../src/features/devices/directory/node-devices.ts';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import { startFleet } from './fleet-fixture.ts';
 
 describe('latest values above their limits', () => {
   it('are detected without enumerating all indexes', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { startFleet } from './fleet-fixture.js';
+import { startFleet } from './fleet-fixture.ts';
 
 describe('the latest values of many devices that report often', () => {
   it('are stored after a second, so they survive the loss of their node @slow', async () => {

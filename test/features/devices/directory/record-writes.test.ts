@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
-import { OwnedRecords, type RecordUpdate } from '../../../../src/features/devices/directory/owned-records.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { placementOf } from '../../../../src/state/placement/feature.js';
-import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.ts';
+import { OwnedRecords, type RecordUpdate } from '../../../../src/features/devices/directory/owned-records.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
+import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const ids = Array.from({ length: 120 }, (_, at) => `p/${at}`);

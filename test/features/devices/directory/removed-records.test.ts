@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findRemovals } from '../../../../src/features/devices/api/find-removals.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { findRemovals } from '../../../../src/features/devices/api/find-removals.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 describe('the search for removed devices', () => {
   it('does not find a device that has only an expired command', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { createOrder, isOlder, type ReportOrder } from '../../../../src/features/devices/api/machine/report-order.js';
-import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { createOrder, isOlder, type ReportOrder } from '../../../../src/features/devices/api/machine/report-order.ts';
+import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const hourMs = 3_600_000;
 const nowMs = Date.UTC(2026, 0, 5) + 500;

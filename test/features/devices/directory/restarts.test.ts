@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
-import { productsOf } from '../../../../src/features/devices/api/node-products.js';
-import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
-import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { runRuleText } from '../../rules/cluster-rules.js';
-import { watchStates, watchTopics } from './fleet-fixture.js';
+import type { DeviceProtocol } from '../../../../src/features/devices/api/device.ts';
+import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
+import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { runRuleText } from '../../rules/cluster-rules.ts';
+import { watchStates, watchTopics } from './fleet-fixture.ts';
 
 const onlineForMs = 100_000;
 const json = new JsonProtocol();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { LastValue } from '../../../../src/features/devices/directory/activity.js';
-import { findNeededParts, type SavedPart } from '../../../../src/features/devices/directory/backups/saved-parts.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import type { LastValue } from '../../../../src/features/devices/directory/activity.ts';
+import { findNeededParts, type SavedPart } from '../../../../src/features/devices/directory/backups/saved-parts.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 
 const codec = createMsgpackCodec();
 const claim = { state: 'online', node: 'a', epoch: 1, version: 2, session: 2, sinceMs: 0 } as const;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { AttachedDevice } from '../../../../src/features/devices/api.js';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
-import { fillStore } from '../../../fill-store.js';
+import type { AttachedDevice } from '../../../../src/features/devices/api.ts';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { fillStore } from '../../../fill-store.ts';
 
 const names = ['a', 'b', 'c'];
 const port = { clientId: 'one', remote: '10.0.0.1:1', command: () => Promise.resolve(), drop: () => undefined };

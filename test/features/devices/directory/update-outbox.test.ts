@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { DirectoryUpdate, Owners } from '../../../../src/features/devices/directory/directory-calls.js';
-import type { DirectoryContext } from '../../../../src/features/devices/directory/directory-context.js';
-import { UpdateOutbox } from '../../../../src/features/devices/directory/update-outbox.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import type { DirectoryUpdate, Owners } from '../../../../src/features/devices/directory/directory-calls.ts';
+import type { DirectoryContext } from '../../../../src/features/devices/directory/directory-context.ts';
+import { UpdateOutbox } from '../../../../src/features/devices/directory/update-outbox.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('large latest values that wait to be written to their records', () => {
   it('are sent first and have a limit, which does not affect ordinary reports and frees up again', async () => {

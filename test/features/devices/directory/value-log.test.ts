@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
-import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { beginDiskOutage } from '../../../../src/testing/scenarios/storage/disk-outages.js';
-import { beginGrayFailure } from '../../../../src/testing/gray-failures.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.ts';
+import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { beginDiskOutage } from '../../../../src/testing/scenarios/storage/disk-outages.ts';
+import { beginGrayFailure } from '../../../../src/testing/gray-failures.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const diskFaults = ['slowDisk', 'full', 'hanging'] as const;

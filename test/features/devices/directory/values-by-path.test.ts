@@ -5,9 +5,9 @@ import {
   type LastValue,
   mergeActivity,
   noActivity,
-} from '../../../../src/features/devices/directory/activity.js';
-import { goodValues } from '../../../../src/features/devices/directory/good-values.js';
-import { PeriodValues } from '../../../../src/features/devices/directory/period-values.js';
+} from '../../../../src/features/devices/directory/activity.ts';
+import { goodValues } from '../../../../src/features/devices/directory/good-values.ts';
+import { PeriodValues } from '../../../../src/features/devices/directory/period-values.ts';
 
 const join = (parts: readonly Activity[]): Activity =>
   parts.reduce((one, other) => mergeActivity(one, other), noActivity);

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import type { WallMs } from '../../../../src/base/clock.js';
-import { readField } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import type { DecodedItem } from '../../../../src/features/devices/api/device.js';
-import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.js';
-import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
-import { SessionTable } from '../../../../src/features/devices/session/session-table.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { FakeComponent } from '../fake-client.js';
-import { PlainCluster } from '../plain-bus.js';
-import { createPlainHost } from '../plain-host.js';
+import type { WallMs } from '../../../../src/base/clock.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import type { DecodedItem } from '../../../../src/features/devices/api/device.ts';
+import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.ts';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
+import { SessionTable } from '../../../../src/features/devices/session/session-table.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { FakeComponent } from '../fake-client.ts';
+import { PlainCluster } from '../plain-bus.ts';
+import { createPlainHost } from '../plain-host.ts';
 
 const device = { product: 'p', id: 'd' };
 const report: DecodedItem = { kind: 'report', device, properties: {} };

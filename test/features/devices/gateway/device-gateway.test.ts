@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { type Logger, silentLogger } from '../../../../src/base/logger.js';
-import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.js';
-import { commandTopic } from '../../../../src/features/devices/api/device-topic.js';
-import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
-import { SessionTable } from '../../../../src/features/devices/session/session-table.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { type Logger, silentLogger } from '../../../../src/base/logger.ts';
+import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.ts';
+import { commandTopic } from '../../../../src/features/devices/api/device-topic.ts';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
+import { SessionTable } from '../../../../src/features/devices/session/session-table.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 import type {
   DeviceMessage,
   DeviceProtocol,
   DeviceRef,
   TransportMessage,
-} from '../../../../src/features/devices/api/device.js';
-import { FakeComponent } from '../fake-client.js';
-import { PlainCluster } from '../plain-bus.js';
-import { createPlainHost } from '../plain-host.js';
-import type { GatewayOptions } from '../../../../src/features/devices/api/gateway-options.js';
+} from '../../../../src/features/devices/api/device.ts';
+import { FakeComponent } from '../fake-client.ts';
+import { PlainCluster } from '../plain-bus.ts';
+import { createPlainHost } from '../plain-host.ts';
+import type { GatewayOptions } from '../../../../src/features/devices/api/gateway-options.ts';
 
 describe('a device gateway', () => {
   it('publishes reports and events on the topics that rules subscribe to', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 describe('the queued reports of a connection that has ended', () => {
   for (const subscribes of [true, false]) {

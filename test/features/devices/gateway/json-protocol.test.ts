@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../../../src/base/text.js';
-import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
-import type { DeviceRef, TransportMessage } from '../../../../src/features/devices/api/device.js';
-import { checkDeviceProtocol } from '../../../../src/testing/conformance/device-protocol.js';
-import { FakeClient } from '../fake-client.js';
+import { bytesToText, textToBytes } from '../../../../src/base/text.ts';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
+import type { DeviceRef, TransportMessage } from '../../../../src/features/devices/api/device.ts';
+import { checkDeviceProtocol } from '../../../../src/testing/conformance/device-protocol.ts';
+import { FakeClient } from '../fake-client.ts';
 
 const b1: DeviceRef = { product: 'boiler', id: 'b1' };
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { productsOf } from '../../../../src/features/devices/api/node-products.js';
-import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { createTimeFinder } from '../../../../src/features/devices/models/device-time.js';
-import { readProductInSlices } from '../../../../src/features/devices/models/read-product.js';
-import { DeviceSite } from '../../broker/devices/device-site.js';
-import { watchTopics } from '../directory/fleet-fixture.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
+import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.ts';
+import { createTimeFinder } from '../../../../src/features/devices/models/device-time.ts';
+import { readProductInSlices } from '../../../../src/features/devices/models/read-product.ts';
+import { DeviceSite } from '../../broker/devices/device-site.ts';
+import { watchTopics } from '../directory/fleet-fixture.ts';
 
 const thenMs = Date.UTC(2020, 6, 1, 10);
 

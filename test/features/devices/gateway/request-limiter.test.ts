@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { requestLimits, RequestLimiter } from '../../../../src/features/devices/gateway/request-limiter.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { requestLimits, RequestLimiter } from '../../../../src/features/devices/gateway/request-limiter.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 /** Asks all questions at once. Each takes `workMs`. */
 async function ask(askers: readonly string[], bytes: number, workMs = 10): Promise<{ most: number; ends: unknown[] }> {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { textToBytes } from '../../../../src/base/text.js';
-import type { Decoded, DeviceClient, DirectoryQuestion } from '../../../../src/features/devices/api/device.js';
-import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
-import { ThingsBoardProtocol } from '../../../../src/features/devices/protocols/thingsboard/thingsboard-protocol.js';
-import { FakeClient } from '../fake-client.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import type { Decoded, DeviceClient, DirectoryQuestion } from '../../../../src/features/devices/api/device.ts';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
+import { ThingsBoardProtocol } from '../../../../src/features/devices/protocols/thingsboard/thingsboard-protocol.ts';
+import { FakeClient } from '../fake-client.ts';
 
 const client: DeviceClient = Object.assign(new FakeClient('c'), { user: 'p/d' });
 const counts = fc.oneof(fc.nat(), fc.constantFrom(0, -1, 0.5, 999_999_999, 2 ** 53, 1e300, '1', null));

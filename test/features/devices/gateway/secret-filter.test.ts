@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/base/text.js';
-import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { startFleet, watchTopics } from '../directory/fleet-fixture.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { startFleet, watchTopics } from '../directory/fleet-fixture.ts';
 
 const secret = 'q7Lw2Zr9Kd4Xv8Tn5Bc1';
 

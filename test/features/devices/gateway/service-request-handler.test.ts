@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { type DeviceServices, deviceServices } from '../../../../src/features/devices/api/device-services.js';
-import type { DeviceClient } from '../../../../src/features/devices/api/device.js';
-import { ServiceRequestHandler } from '../../../../src/features/devices/gateway/service-request-handler.js';
-import { extend } from '../../../../src/host/feature.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { type DeviceServices, deviceServices } from '../../../../src/features/devices/api/device-services.ts';
+import type { DeviceClient } from '../../../../src/features/devices/api/device.ts';
+import { ServiceRequestHandler } from '../../../../src/features/devices/gateway/service-request-handler.ts';
+import { extend } from '../../../../src/host/feature.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('the requests of a device', () => {
   it('are served once the code of their services can be loaded', async () => {

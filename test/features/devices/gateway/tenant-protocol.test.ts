@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { createMqttBroker } from '../../../../src/features/broker/mqtt-broker.js';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { allRights, key, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
-import { message } from '../../broker/broker-fixture.js';
-import type { RawClient } from '../../broker/gateway/mqtt-fixture.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { createMqttBroker } from '../../../../src/features/broker/mqtt-broker.ts';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { allRights, key, subscribe, TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { message } from '../../broker/broker-fixture.ts';
+import type { RawClient } from '../../broker/gateway/mqtt-fixture.ts';
 
 const text = `
 product: meter

@@ -5,7 +5,7 @@ import {
   mergeClaims,
   judgeClaim,
   ClaimVersions,
-} from '../../../../src/features/devices/machine/presence.js';
+} from '../../../../src/features/devices/machine/presence.ts';
 
 const online = (node: string, version: number, session = version): Claim => ({
   state: 'online',

@@ -6,7 +6,7 @@ import {
   type SecretChange,
   type SecretMap,
   withRemovedNotes,
-} from '../../../../src/features/devices/machine/secret-notes.js';
+} from '../../../../src/features/devices/machine/secret-notes.ts';
 
 function change(secrets: SecretMap, ...changes: readonly SecretChange[]): SecretMap {
   return changes.reduce((before, one) => {

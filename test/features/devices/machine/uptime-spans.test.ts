@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Span, UptimeSpans } from '../../../../src/features/devices/machine/uptime-spans.js';
+import { type Span, UptimeSpans } from '../../../../src/features/devices/machine/uptime-spans.ts';
 
 /** All in seconds. The node has started at 0. */
 function findEnd(spans: readonly Span[], [since, due]: Span, now: number): number {

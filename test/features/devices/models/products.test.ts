@@ -1,11 +1,11 @@
 import { deepEqual, equal, match, ok, rejects, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import { readProductInSlices } from '../../../../src/features/devices/models/read-product.js';
-import { readProductFiles } from '../../../../src/features/devices/products/product-files.js';
-import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.ts';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import { readProductInSlices } from '../../../../src/features/devices/models/read-product.ts';
+import { readProductFiles } from '../../../../src/features/devices/products/product-files.ts';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
 
 const readProduct = (document: unknown, name: string) => finishNow(readProductInSlices(document, name));
 

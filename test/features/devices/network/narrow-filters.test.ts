@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { limitFilter, NarrowFilters } from '../../../../src/features/devices/network/mqtt-client/narrow-filters.js';
-import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
+import { limitFilter, NarrowFilters } from '../../../../src/features/devices/network/mqtt-client/narrow-filters.ts';
+import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.ts';
 
 describe('narrow filters', () => {
   it('find every topic missing from a truncated result, and each match only a few topics', () => {

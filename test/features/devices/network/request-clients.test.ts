@@ -1,10 +1,10 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { ComponentContext } from '../../../../src/features/devices/network/clients/component-context.js';
-import { RequestClient } from '../../../../src/features/devices/network/clients/request-client.js';
-import { RequestClients } from '../../../../src/features/devices/network/clients/request-clients.js';
-import { defaultLimits } from '../../../../src/features/devices/listeners/listener-plan.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { ComponentContext } from '../../../../src/features/devices/network/clients/component-context.ts';
+import { RequestClient } from '../../../../src/features/devices/network/clients/request-client.ts';
+import { RequestClients } from '../../../../src/features/devices/network/clients/request-clients.ts';
+import { defaultLimits } from '../../../../src/features/devices/listeners/listener-plan.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('the clients of an HTTP or CoAP listener', () => {
   it('must retry while 32 MiB of their messages are queued in total, and are accepted again afterwards', async () => {

@@ -1,5 +1,5 @@
 import { deepEqual, equal, match, rejects } from 'node:assert/strict';
-import { speak } from '../protocols/speaker.js';
+import { speak } from '../protocols/speaker.ts';
 
 describe('built-in profiles', () => {
   // Messages from the page "MQTT" of Tasmota's documentation.

@@ -1,5 +1,5 @@
 import { deepEqual } from 'node:assert/strict';
-import { speak } from '../protocols/speaker.js';
+import { speak } from '../protocols/speaker.ts';
 
 describe('the ChirpStack profile', () => {
   const base = 'application/a1/device/0102030405060708';

@@ -1,8 +1,8 @@
 import { deepEqual, match, ok, rejects } from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
-import { speak } from '../protocols/speaker.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { speak } from '../protocols/speaker.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 const profile = (topics: string) => ({ file: 'p.yaml', text: `product: p\ntopics:${topics}` });
 

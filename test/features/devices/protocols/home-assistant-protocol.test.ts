@@ -1,5 +1,5 @@
 import { deepEqual, match } from 'node:assert/strict';
-import { speak } from './speaker.js';
+import { speak } from './speaker.ts';
 
 describe('Home Assistant discovery', () => {
   it('tracks an entity with abbreviated keys from its announcement to its removal', async () => {

@@ -1,5 +1,5 @@
 import { deepEqual, equal } from 'node:assert/strict';
-import { speak } from './speaker.js';
+import { speak } from './speaker.ts';
 
 describe('the JetLinks protocol', () => {
   it('reads reports, events and replies, and responds to time sync requests', async () => {

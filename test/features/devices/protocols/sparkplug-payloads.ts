@@ -1,5 +1,5 @@
-import { writeMetric } from '../../../../src/features/devices/protocols/sparkplug/birth.js';
-import { writeField } from '../../../../src/features/devices/protocols/sparkplug/protobuf.js';
+import { writeMetric } from '../../../../src/features/devices/protocols/sparkplug/birth.ts';
+import { writeField } from '../../../../src/features/devices/protocols/sparkplug/protobuf.ts';
 
 /** A birth whose metrics `m0`, `m1` and so on have their number as alias and as value. */
 export function largeBirth(length: number): Buffer {

@@ -4,11 +4,11 @@ import * as fc from 'fast-check';
 import {
   readMetricValue,
   writeMetricValue,
-} from '../../../../src/features/devices/protocols/sparkplug/metric-values.js';
-import { WireMessage, writeField } from '../../../../src/features/devices/protocols/sparkplug/protobuf.js';
-import { compressed, largeBirth } from './sparkplug-payloads.js';
-import { speak } from './speaker.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+} from '../../../../src/features/devices/protocols/sparkplug/metric-values.ts';
+import { WireMessage, writeField } from '../../../../src/features/devices/protocols/sparkplug/protobuf.ts';
+import { compressed, largeBirth } from './sparkplug-payloads.ts';
+import { speak } from './speaker.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 /** Our own values, encoded by sparkplug-payload 1.0.3 of Eclipse Tahu. */
 const tahu = {

@@ -1,11 +1,11 @@
-import { loadDeviceProtocol, type ProtocolSource } from '../../../../src/features/devices/products/load-protocol.js';
+import { loadDeviceProtocol, type ProtocolSource } from '../../../../src/features/devices/products/load-protocol.ts';
 import type {
   Decoded,
   DecodedItem,
   DeviceClient,
   DeviceProtocol,
   DeviceRef,
-} from '../../../../src/features/devices/api/device.js';
+} from '../../../../src/features/devices/api/device.ts';
 
 interface Speaker {
   readonly protocol: DeviceProtocol;

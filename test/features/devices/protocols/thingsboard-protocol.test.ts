@@ -1,8 +1,8 @@
 import { deepEqual, equal } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { findLooseJson } from '../../../../src/features/devices/protocols/thingsboard/thingsboard-payloads.js';
-import { speak } from './speaker.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { findLooseJson } from '../../../../src/features/devices/protocols/thingsboard/thingsboard-payloads.ts';
+import { speak } from './speaker.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 async function speakAs(user: string | undefined): ReturnType<typeof speak> {
   const speaker = await speak('thingsboard');

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { createDeviceSet, findOwnFilter, findOwnMqttTopic, hasTopic } from '../../../../src/cluster/access/scope.js';
-import { TopicOwners } from '../../../../src/cluster/access/topic-owners.js';
-import { must } from '../../../../src/base/assert.js';
-import { listBrokerTopics } from '../../../../src/features/devices/api/protocol-topics.js';
-import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.js';
-import { loadDeviceProtocol, type ProtocolSource } from '../../../../src/features/devices/products/load-protocol.js';
-import { protocolNames } from '../../../../src/features/devices/products/open-protocols.js';
-import { filtersOverlap } from '../../../../src/io/mqtt/machine/topic-filter.js';
+import { createDeviceSet, findOwnFilter, findOwnMqttTopic, hasTopic } from '../../../../src/cluster/access/scope.ts';
+import { TopicOwners } from '../../../../src/cluster/access/topic-owners.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { listBrokerTopics } from '../../../../src/features/devices/api/protocol-topics.ts';
+import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { loadDeviceProtocol, type ProtocolSource } from '../../../../src/features/devices/products/load-protocol.ts';
+import { protocolNames } from '../../../../src/features/devices/products/open-protocols.ts';
+import { filtersOverlap } from '../../../../src/io/mqtt/machine/topic-filter.ts';
 
 /** A topic, the selector that an account needs for it, and the device that may publish there. */
 type Sample = readonly [topic: string, selector: string, sender?: string];

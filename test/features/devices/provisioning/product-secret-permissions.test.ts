@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
-import { basic, openSite, product, productSecret, secretIn } from './provisioning-site.js';
+import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { join, put, request, startBrokers } from '../network/listeners/fleet-site.ts';
+import { basic, openSite, product, productSecret, secretIn } from './provisioning-site.ts';
 
 const stranger = `p/new:${productSecret}`;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { generate, type NamedOption, parse, type ParsedPacket } from 'coap-packet';
-import { hashOf, makeBytes } from '../../files/file-fixture.js';
-import { join, put, startBrokers, type Talker } from '../network/listeners/fleet-site.js';
-import { Site } from '../network/listeners/site.js';
-import { isAdmitted, knock, openSite, product, secretIn } from './provisioning-site.js';
+import { hashOf, makeBytes } from '../../files/file-fixture.ts';
+import { join, put, startBrokers, type Talker } from '../network/listeners/fleet-site.ts';
+import { Site } from '../network/listeners/site.ts';
+import { isAdmitted, knock, openSite, product, secretIn } from './provisioning-site.ts';
 
 const file = makeBytes(300_000);
 

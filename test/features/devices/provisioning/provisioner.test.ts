@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/base/text.js';
-import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
-import { productsOf } from '../../../../src/features/devices/api/node-products.js';
-import { loadProvisioner, withProvisioning } from '../../../../src/features/devices/api/provisioning.js';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { readProductFiles } from '../../../../src/features/devices/products/product-files.js';
-import { auditOf } from '../../../../src/host/node-audit.js';
-import { guessesOf } from '../../../../src/host/node-guesses.js';
-import { watchTopics } from '../directory/fleet-fixture.js';
-import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
-import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } from './provisioning-site.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
+import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
+import { loadProvisioner, withProvisioning } from '../../../../src/features/devices/api/provisioning.ts';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { readProductFiles } from '../../../../src/features/devices/products/product-files.ts';
+import { auditOf } from '../../../../src/host/node-audit.ts';
+import { guessesOf } from '../../../../src/host/node-guesses.ts';
+import { watchTopics } from '../directory/fleet-fixture.ts';
+import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.ts';
+import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } from './provisioning-site.ts';
 
 describe('provisioning', function suite() {
   this.timeout(120_000);

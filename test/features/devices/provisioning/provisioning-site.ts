@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { loadProvisioner } from '../../../../src/features/devices/api/provisioning.js';
-import { join, type Talker } from '../network/listeners/fleet-site.js';
-import { Site } from '../network/listeners/site.js';
+import { loadProvisioner } from '../../../../src/features/devices/api/provisioning.ts';
+import { join, type Talker } from '../network/listeners/fleet-site.ts';
+import { Site } from '../network/listeners/site.ts';
 
 export const productSecret = 'the-secret-of-product-p';
 

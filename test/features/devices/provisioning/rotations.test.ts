@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
-import { holderContract } from '../../../../src/features/devices/directory/holders.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import type { ResourceSource } from '../../../../src/state/resources/api.js';
-import { resources } from '../../../../src/state/resources/feature.js';
-import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
-import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } from './provisioning-site.js';
+import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
+import { holderContract } from '../../../../src/features/devices/directory/holders.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import type { ResourceSource } from '../../../../src/state/resources/api.ts';
+import { resources } from '../../../../src/state/resources/feature.ts';
+import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.ts';
+import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } from './provisioning-site.ts';
 
 const logins = [{ kind: 'devices' }, { kind: 'device-tokens' }] as const;
 

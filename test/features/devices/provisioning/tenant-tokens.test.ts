@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { from, lastValueFrom, toArray } from 'rxjs';
-import { defineService, stream } from '../../../../src/index.js';
-import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
-import { isAdmitted, knock, openSite, product, secretIn } from './provisioning-site.js';
+import { defineService, stream } from '../../../../src/index.ts';
+import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.ts';
+import { isAdmitted, knock, openSite, product, secretIn } from './provisioning-site.ts';
 
 const logins = [{ kind: 'devices' }, { kind: 'device-tokens' }] as const;
 const broker = defineService('scalebus.mqtt', { version: '1.0.0', methods: { clients: stream<string>() } });

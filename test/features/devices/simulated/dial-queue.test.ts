@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type Dialer, DialQueue } from '../../../../src/features/devices/simulated/dial-queue.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { type Dialer, DialQueue } from '../../../../src/features/devices/simulated/dial-queue.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('the dial queue of simulated devices', () => {
   it('respects its rate limit, and waits while 256 are connecting', () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { read } from '../../../../src/config/read.js';
-import { simulationFields } from '../../../../src/features/devices/simulated/options.js';
-import { RunningSimulation } from '../../../../src/features/devices/simulated/running-simulation.js';
-import type { Connection, ConnectionHandlers } from '../../../../src/io/transport/connections.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { read } from '../../../../src/config/read.ts';
+import { simulationFields } from '../../../../src/features/devices/simulated/options.ts';
+import { RunningSimulation } from '../../../../src/features/devices/simulated/running-simulation.ts';
+import type { Connection, ConnectionHandlers } from '../../../../src/io/transport/connections.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 const nothing = (): void => undefined;
 

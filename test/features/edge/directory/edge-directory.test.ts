@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { packageVersion } from '../../../../src/base/version.js';
-import { listEdgesWire } from '../../../../src/features/edge/api/edge-info.js';
-import { edgeToLine } from '../../../../src/features/edge/operations.js';
-import { alarmsToText } from '../../../../src/features/rules/receivers/alarm-text.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { callWire } from '../../../../src/host/operations/call-nodes.js';
-import type { ClusterNode } from '../../../../src/node/cluster-node.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { EdgeSite } from '../edge-site.js';
+import { packageVersion } from '../../../../src/base/version.ts';
+import { listEdgesWire } from '../../../../src/features/edge/api/edge-info.ts';
+import { edgeToLine } from '../../../../src/features/edge/operations.ts';
+import { alarmsToText } from '../../../../src/features/rules/receivers/alarm-text.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { callWire } from '../../../../src/host/operations/call-nodes.ts';
+import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { EdgeSite } from '../edge-site.ts';
 
 const siteLost = `kind: rule\n${readNamedBlock('docs/guide/edge.md', 'site-lost')}`;
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../../src/base/assert.js';
-import { PushQueue } from '../../../../src/base/collections/push-queue.js';
-import { readField } from '../../../../src/base/errors.js';
-import type { ChannelMessage } from '../../../../src/features/edge/edge-contract.js';
-import { HubPort } from '../../../../src/features/edge/hub-port.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { EdgePair } from '../edge-pair.js';
+import { must } from '../../../../src/base/assert.ts';
+import { PushQueue } from '../../../../src/base/collections/push-queue.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import type { ChannelMessage } from '../../../../src/features/edge/edge-contract.ts';
+import { HubPort } from '../../../../src/features/edge/hub-port.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { EdgePair } from '../edge-pair.ts';
 
 /** A hub with 500 kB for the positions of each edge, and the three calls by which its edge can name a position. */
 async function start() {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import type { Quotas } from '../../../../src/cluster/access/machine/quotas.js';
-import { PushQueue } from '../../../../src/base/collections/push-queue.js';
-import { HubPort } from '../../../../src/features/edge/hub-port.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { EdgePair } from '../edge-pair.js';
+import type { Quotas } from '../../../../src/cluster/access/machine/quotas.ts';
+import { PushQueue } from '../../../../src/base/collections/push-queue.ts';
+import { HubPort } from '../../../../src/features/edge/hub-port.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { EdgePair } from '../edge-pair.ts';
 
 async function start(quotas: Quotas): Promise<EdgePair> {
   const pair = new EdgePair(1, { account: { publish: ['/device/**', '/live'], quotas } });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { outdatedReportsCapability } from '../../../../src/host/member-traits.js';
-import type { PairOptions } from '../edge-pair.js';
-import { EdgeSite, leakRule } from '../edge-site.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { outdatedReportsCapability } from '../../../../src/host/member-traits.ts';
+import type { PairOptions } from '../edge-pair.ts';
+import { EdgeSite, leakRule } from '../edge-site.ts';
 
 const reports = '"/device/leak/{device}/message/property/report"';
 const command = (name: string): string => `command: { product: valve, device: "{device}", name: ${name} }`;

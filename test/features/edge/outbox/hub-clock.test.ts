@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type ClockReading, HubClock } from '../../../../src/features/edge/outbox/hub-clock.js';
+import { type ClockReading, HubClock } from '../../../../src/features/edge/outbox/hub-clock.ts';
 
 /** An exchange with a hub whose clock is `offsetMs` ahead. Each way takes 10 ms, unless it is given. */
 function exchange(sentMs: number, offsetMs: number, { thereMs = 10, backMs = 10 } = {}): [ClockReading, number] {

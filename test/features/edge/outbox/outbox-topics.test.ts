@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { matchesPattern, topicToSegments } from '../../../../src/base/topic.js';
-import { toOutboxTopics } from '../../../../src/features/edge/outbox/outbox-topics.js';
+import { matchesPattern, topicToSegments } from '../../../../src/base/topic.ts';
+import { toOutboxTopics } from '../../../../src/features/edge/outbox/outbox-topics.ts';
 
 describe('the topics of an outbox', () => {
   it('are the reports and events that the account may publish, and nothing else', () => {

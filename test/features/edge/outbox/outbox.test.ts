@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { outboxStream } from '../../../../src/cluster/access/system-names.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { isAlarm } from '../../../../src/features/rules/state/note-alarm.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import type { ClusterNode } from '../../../../src/node/cluster-node.js';
-import { EdgeSite, leakRule } from '../edge-site.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { outboxStream } from '../../../../src/cluster/access/system-names.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { isAlarm } from '../../../../src/features/rules/state/note-alarm.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
+import { EdgeSite, leakRule } from '../edge-site.ts';
 
 const reports = '/device/leak/*/message/property/report';
 const stream = `{ kind: stream, name: all, topics: ["${reports}"] }`;

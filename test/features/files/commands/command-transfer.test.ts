@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { formatProgress } from '../../../../src/features/files/commands/command-transfer.js';
+import { formatProgress } from '../../../../src/features/files/commands/command-transfer.ts';
 
 describe('the progress of a transfer', () => {
   it('uses a unit that suits the file size', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { filesRef } from '../../../../src/features/files/files-ref.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { dialFiles, fetchInSim, hashOf, makeBytes, mebibyte } from '../file-fixture.js';
+import { filesRef } from '../../../../src/features/files/files-ref.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { dialFiles, fetchInSim, hashOf, makeBytes, mebibyte } from '../file-fixture.ts';
 
 const bytes = makeBytes(4 * mebibyte);
 let sim: SimCluster;

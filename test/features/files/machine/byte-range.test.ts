@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { chooseRange, type RangeHeaders } from '../../../../src/features/files/machine/byte-range.js';
+import { chooseRange, type RangeHeaders } from '../../../../src/features/files/machine/byte-range.ts';
 
 describe('chooseRange', () => {
   // The first four are the examples of section 14.1.2 of RFC 9110.

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
-import { drawUnit, type Random } from '../../../../src/base/random.js';
-import type { HistoryValue } from '../../../../src/features/history/api.js';
-import { type Column, ColumnsBuilder } from '../../../../src/features/history/blocks/columns.js';
+import { drawUnit, type Random } from '../../../../src/base/random.ts';
+import type { HistoryValue } from '../../../../src/features/history/api.ts';
+import { type Column, ColumnsBuilder } from '../../../../src/features/history/blocks/columns.ts';
 
 /** Texts with halves of surrogate pairs and zeros. */
 export const anyText: fc.Arbitrary<string> = fc.string({

@@ -1,33 +1,33 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import type { HistoryEntry, HistoryValue } from '../../../../src/features/history/api.js';
-import { endBlock } from '../../../../src/features/history/blocks/block-frame.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import type { HistoryEntry, HistoryValue } from '../../../../src/features/history/api.ts';
+import { endBlock } from '../../../../src/features/history/blocks/block-frame.ts';
 import {
   type Column,
   ColumnsBuilder,
   columnsToPoints,
   selectColumns,
   sliceColumns,
-} from '../../../../src/features/history/blocks/columns.js';
-import { decodeEntries, encodeEntries } from '../../../../src/features/history/blocks/entry-block.js';
+} from '../../../../src/features/history/blocks/columns.ts';
+import { decodeEntries, encodeEntries } from '../../../../src/features/history/blocks/entry-block.ts';
 import {
   completeHoursToColumns,
   decodeHours as decodeSomeHours,
   encodeCompleteHours,
-} from '../../../../src/features/history/blocks/hour-block.js';
-import { must } from '../../../../src/base/assert.js';
-import { decodeHours, encodeHours, mergeHours, shortenHours } from './whole-hours.js';
+} from '../../../../src/features/history/blocks/hour-block.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { decodeHours, encodeHours, mergeHours, shortenHours } from './whole-hours.ts';
 import {
   decodeReadings,
   encodeReadings,
   mergeReadings,
-} from '../../../../src/features/history/blocks/reading-block.js';
-import { readValues, writeValues } from '../../../../src/features/history/blocks/value-list.js';
-import { fuzzRuns, mutated } from '../../../fuzz-runs.js';
-import { anyColumns, anyText, anyValues, createSensorDay } from './block-samples.js';
+} from '../../../../src/features/history/blocks/reading-block.ts';
+import { readValues, writeValues } from '../../../../src/features/history/blocks/value-list.ts';
+import { fuzzRuns, mutated } from '../../../fuzz-runs.ts';
+import { anyColumns, anyText, anyValues, createSensorDay } from './block-samples.ts';
 
 const anyEntries: fc.Arbitrary<HistoryEntry[]> = fc.array(
   fc.record(

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { HistoryEntry } from '../../../../src/features/history/api.js';
-import type { Column } from '../../../../src/features/history/blocks/columns.js';
-import { decodeEntries } from '../../../../src/features/history/blocks/entry-block.js';
-import { decodeHours, encodeHours } from './whole-hours.js';
-import { decodeReadings } from '../../../../src/features/history/blocks/reading-block.js';
+import type { HistoryEntry } from '../../../../src/features/history/api.ts';
+import type { Column } from '../../../../src/features/history/blocks/columns.ts';
+import { decodeEntries } from '../../../../src/features/history/blocks/entry-block.ts';
+import { decodeHours, encodeHours } from './whole-hours.ts';
+import { decodeReadings } from '../../../../src/features/history/blocks/reading-block.ts';
 
 const timesMs = Array.from({ length: 20 }, (_, at) => 1_790_035_200_000 + at * 240_000);
 const columns: Column[] = [

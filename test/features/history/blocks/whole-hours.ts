@@ -1,7 +1,7 @@
 /** The functions for blocks of hours, without their pauses. */
-import { finishNow } from '../../../../src/base/time/slices.js';
-import type { Column } from '../../../../src/features/history/blocks/columns.js';
-import * as sliced from '../../../../src/features/history/blocks/hour-block.js';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import type { Column } from '../../../../src/features/history/blocks/columns.ts';
+import * as sliced from '../../../../src/features/history/blocks/hour-block.ts';
 
 export const encodeHours = (columns: readonly Column[]): Uint8Array => finishNow(sliced.encodeHours(columns));
 export const mergeHours = (blocks: readonly Uint8Array[]): Uint8Array => finishNow(sliced.mergeHours(blocks));

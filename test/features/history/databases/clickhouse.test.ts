@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { eventually } from '../../../integration/process-fixture.js';
-import { EndRig } from '../../bridges/connectors/connector-rig.js';
+import { eventually } from '../../../integration/process-fixture.ts';
+import { EndRig } from '../../bridges/connectors/connector-rig.ts';
 
 describe('a history in a stand-in for a current ClickHouse', () => {
   const rig = new EndRig({ registry: true });

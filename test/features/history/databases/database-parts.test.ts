@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { joinChanges, withoutRemovedRows } from '../../../../src/features/history/databases/changes.js';
+import { joinChanges, withoutRemovedRows } from '../../../../src/features/history/databases/changes.ts';
 import {
   collectedTopic,
   createKeyReader,
   findSentChange,
   removeTopic,
   writeTopic,
-} from '../../../../src/features/history/databases/queue-messages.js';
-import { readByTime } from '../../../../src/features/history/databases/read-by-time.js';
-import { escapeText, readText } from '../../../../src/features/history/databases/rows.js';
-import { toStretches } from '../../../../src/features/history/databases/stretches.js';
-import { documentKinds } from '../../../../src/features/history/kinds.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
-import { collect } from '../store-contract.js';
+} from '../../../../src/features/history/databases/queue-messages.ts';
+import { readByTime } from '../../../../src/features/history/databases/read-by-time.ts';
+import { escapeText, readText } from '../../../../src/features/history/databases/rows.ts';
+import { toStretches } from '../../../../src/features/history/databases/stretches.ts';
+import { documentKinds } from '../../../../src/features/history/kinds.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
+import { collect } from '../store-contract.ts';
 
 describe('the building blocks of a database-backed history', () => {
   it('assign each time of a range to its period, whatever the period lengths are', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { HistoryAggregate } from '../../../../src/features/history/api.js';
-import { DatabaseReader } from '../../../../src/features/history/databases/database-reader.js';
-import type { HistoryDatabase } from '../../../../src/features/history/databases/history-database.js';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { collect } from '../store-contract.js';
+import type { HistoryAggregate } from '../../../../src/features/history/api.ts';
+import { DatabaseReader } from '../../../../src/features/history/databases/database-reader.ts';
+import type { HistoryDatabase } from '../../../../src/features/history/databases/history-database.ts';
+import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { collect } from '../store-contract.ts';
 
 /** A database that claims to have 10,000 readings of this value for each device. */
 function openDatabase(value: number, { countsMeters = true, rowsMax = Infinity } = {}) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { collect } from '../store-contract.js';
-import { allTimes, LoneHistory } from './lone-history.js';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { collect } from '../store-contract.ts';
+import { allTimes, LoneHistory } from './lone-history.ts';
 
 describe('an embedded history at an edge', () => {
   it('sends written readings to the hub unchanged, below its prefix @slow', async () => {

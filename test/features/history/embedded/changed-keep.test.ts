@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { HistoryPoint } from '../../../../src/features/history/api.js';
-import { toEmbeddedSettings } from '../../../../src/features/history/embedded/embedded-settings.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { TimestampAssigner } from '../../../../src/features/history/intake/own-times.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { LoneHistory } from './lone-history.js';
+import type { HistoryPoint } from '../../../../src/features/history/api.ts';
+import { toEmbeddedSettings } from '../../../../src/features/history/embedded/embedded-settings.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { TimestampAssigner } from '../../../../src/features/history/intake/own-times.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { LoneHistory } from './lone-history.ts';
 
 function at(timeMs: number, n: number): HistoryPoint {
   return { device: 'pump/1', timeMs, properties: { n } };

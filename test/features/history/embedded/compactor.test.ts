@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { pickRandom, SeededRandom } from '../../../../src/base/random.js';
-import type { HistoryEntry, HistoryPoint } from '../../../../src/features/history/api.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { fanIn } from '../../../../src/features/history/embedded/machine/plan-job.js';
-import { listPeriods } from '../../../../src/features/history/machine/periods.js';
-import { smallSizes } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { NaiveStore, entryToKey } from '../naive-store.js';
-import { collect } from '../store-contract.js';
-import { allAggregates, allKinds, allTimes, LoneHistory } from './lone-history.js';
+import { pickRandom, SeededRandom } from '../../../../src/base/random.ts';
+import type { HistoryEntry, HistoryPoint } from '../../../../src/features/history/api.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { fanIn } from '../../../../src/features/history/embedded/machine/plan-job.ts';
+import { listPeriods } from '../../../../src/features/history/machine/periods.ts';
+import { smallSizes } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { NaiveStore, entryToKey } from '../naive-store.ts';
+import { collect } from '../store-contract.ts';
+import { allAggregates, allKinds, allTimes, LoneHistory } from './lone-history.ts';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
 const hourMs = 3_600_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { LoneHistory } from './lone-history.js';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { LoneHistory } from './lone-history.ts';
 
 /** Space for three devices with short names. */
 const settings = { sizes: { ...findStoreSizes(), deviceListBytes: 400 } };

@@ -3,10 +3,10 @@ import {
   runSimHistory,
   runSimPartitions,
   smallSizes,
-} from '../../../../src/testing/scenarios/history/sim-history.js';
-import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { describeHistoryStore } from '../store-contract.js';
+} from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { describeHistoryStore } from '../store-contract.ts';
 
 describeHistoryStore('@slow the embedded store', async (check) => {
   const cluster = new SimCluster(1, ['a']);

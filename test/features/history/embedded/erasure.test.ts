@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { HistoryPoint } from '../../../../src/features/history/api.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
-import type { SimDisk } from '../../../../src/testing/sim-disk.js';
-import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { collect } from '../store-contract.js';
-import { allTimes, LoneHistory } from './lone-history.js';
+import type { HistoryPoint } from '../../../../src/features/history/api.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import type { SimDisk } from '../../../../src/testing/sim-disk.ts';
+import { TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { collect } from '../store-contract.ts';
+import { allTimes, LoneHistory } from './lone-history.ts';
 
 const hourMs = 3_600_000;
 const [gone, kept] = ['watch/private', 'boiler/b1'];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { allTimes, LoneHistory } from './lone-history.js';
+import { must } from '../../../../src/base/assert.ts';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { allTimes, LoneHistory } from './lone-history.ts';
 
 const topic = '/device/pump/1/message/property/report';
 const settings = { inboxBytesMax: 40_000, sizes: findStoreSizes() };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { healthyDisk } from '../../../../src/testing/sim-disk.js';
-import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { allTimes, LoneHistory } from './lone-history.js';
+import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
+import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { healthyDisk } from '../../../../src/testing/sim-disk.ts';
+import { TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { allTimes, LoneHistory } from './lone-history.ts';
 
 /** A history that got a report at 12:01, and has missed one at 12:02, when its disk became full. It is 12:03 now. */
 async function missReport(isCompacted = false): Promise<LoneHistory> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { HeadroomGuard } from '../../../../src/features/history/embedded/headroom-guard.js';
-import { leaderContract } from '../../../../src/features/history/embedded/leader-contract.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { HeadroomGuard } from '../../../../src/features/history/embedded/headroom-guard.ts';
+import { leaderContract } from '../../../../src/features/history/embedded/leader-contract.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 function createGuard(disk: { spareBytes: number }): HeadroomGuard {
   const readHeadrooms = async () => [

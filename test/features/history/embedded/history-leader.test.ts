@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { CancelSource } from '../../../../src/base/cancel.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import type { HistoryPoint } from '../../../../src/features/history/api.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { neverCancelled, runSimHistory, smallSizes } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { healthyDisk } from '../../../../src/testing/sim-disk.js';
-import { streams } from '../../../../src/state/streams/feature.js';
-import { collect } from '../store-contract.js';
-import { allTimes, LoneHistory } from './lone-history.js';
+import { must } from '../../../../src/base/assert.ts';
+import { CancelSource } from '../../../../src/base/cancel.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import type { HistoryPoint } from '../../../../src/features/history/api.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
+import { neverCancelled, runSimHistory, smallSizes } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { healthyDisk } from '../../../../src/testing/sim-disk.ts';
+import { streams } from '../../../../src/state/streams/feature.ts';
+import { collect } from '../store-contract.ts';
+import { allTimes, LoneHistory } from './lone-history.ts';
 
 const hourMs = 3_600_000;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { HistoryStreams } from '../../../../src/features/history/embedded/history-streams.js';
-import { Ledger } from '../../../../src/features/history/embedded/ledger.js';
-import { dayMs, dayOf, type Table } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { refsToIndex } from '../../../../src/features/history/embedded/machine/pages.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { streams } from '../../../../src/state/streams/feature.js';
-import { LoneHistory } from './lone-history.js';
+import { HistoryStreams } from '../../../../src/features/history/embedded/history-streams.ts';
+import { Ledger } from '../../../../src/features/history/embedded/ledger.ts';
+import { dayMs, dayOf, type Table } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { refsToIndex } from '../../../../src/features/history/embedded/machine/pages.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { streams } from '../../../../src/state/streams/feature.ts';
+import { LoneHistory } from './lone-history.ts';
 
 async function loadLedger(history: LoneHistory): Promise<Ledger> {
   await history.notes();

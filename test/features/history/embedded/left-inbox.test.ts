@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 const inbox = 'history.default.inbox';
 
 describe('the inbox of a history whose option was removed', () => {
   it('raises a warning while no node has the history, until it is removed @slow', async () => {
     await Promise.all([
-      import('../../../../src/features/history/start.js'),
-      import('../../../../src/state/streams/start.js'),
+      import('../../../../src/features/history/start.ts'),
+      import('../../../../src/state/streams/start.ts'),
     ]);
     const cluster = new SimCluster(1, ['a', 'b']);
     const subjects = async (): Promise<string[]> => {

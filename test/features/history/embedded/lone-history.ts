@@ -1,19 +1,19 @@
-import type { HistoryEntry, HistoryPoint } from '../../../../src/features/history/api.js';
-import type { EmbeddedSettings } from '../../../../src/features/history/embedded/embedded-settings.js';
-import type { EmbeddedStore } from '../../../../src/features/history/embedded/embedded-store.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import type { RunningEmbeddedStore } from '../../../../src/features/history/embedded/run-embedded-store.js';
-import type { DeviceSummaries } from '../../../../src/features/history/history-store.js';
+import type { HistoryEntry, HistoryPoint } from '../../../../src/features/history/api.ts';
+import type { EmbeddedSettings } from '../../../../src/features/history/embedded/embedded-settings.ts';
+import type { EmbeddedStore } from '../../../../src/features/history/embedded/embedded-store.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import type { RunningEmbeddedStore } from '../../../../src/features/history/embedded/run-embedded-store.ts';
+import type { DeviceSummaries } from '../../../../src/features/history/history-store.ts';
 import {
   neverCancelled,
   runSimHistory,
   SimHistoryCounts,
-} from '../../../../src/testing/scenarios/history/sim-history.js';
-import { must } from '../../../../src/base/assert.js';
-import type { ClusterNode } from '../../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { collect } from '../store-contract.js';
+} from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { must } from '../../../../src/base/assert.ts';
+import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { collect } from '../store-contract.ts';
 
 export const allTimes = { fromMs: 0, toMs: 7_258_118_400_000 };
 export const allKinds = ['event', 'command', 'connection', 'alarm'] as const;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { ColumnsBuilder } from '../../../../src/features/history/blocks/columns.js';
-import { DeviceSummarizer } from '../../../../src/features/history/blocks/device-summarizer.js';
-import { encodeHours } from '../blocks/whole-hours.js';
-import { HourBuilder } from '../../../../src/features/history/embedded/hour-builder.js';
-import { readingsShape } from '../../../../src/features/history/embedded/shapes.js';
-import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { LoneHistory } from './lone-history.js';
+import { ColumnsBuilder } from '../../../../src/features/history/blocks/columns.ts';
+import { DeviceSummarizer } from '../../../../src/features/history/blocks/device-summarizer.ts';
+import { encodeHours } from '../blocks/whole-hours.ts';
+import { HourBuilder } from '../../../../src/features/history/embedded/hour-builder.ts';
+import { readingsShape } from '../../../../src/features/history/embedded/shapes.ts';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
+import { LoneHistory } from './lone-history.ts';
 
 /** Writes 12,000 properties in six reports. */
 async function start(gapMs: number): Promise<LoneHistory> {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { Pending } from '../../../../src/base/pending.js';
-import type { HistoryCompleteness } from '../../../../src/features/history/api.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import type { HistoryStore, NamedStore } from '../../../../src/features/history/history-store.js';
-import { HistoryQueries } from '../../../../src/features/history/query/history-queries.js';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { LoneHistory } from './lone-history.js';
+import { must } from '../../../../src/base/assert.ts';
+import { Pending } from '../../../../src/base/pending.ts';
+import type { HistoryCompleteness } from '../../../../src/features/history/api.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
+import type { HistoryStore, NamedStore } from '../../../../src/features/history/history-store.ts';
+import { HistoryQueries } from '../../../../src/features/history/query/history-queries.ts';
+import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { LoneHistory } from './lone-history.ts';
 
 const device = 'pump/1';
 const moved = { code: 'unavailable', message: /has moved to another leader, .* try again/ };

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import type { HistoryPoint } from '../../../../src/features/history/api.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { streams } from '../../../../src/state/streams/feature.js';
-import { LoneHistory } from './lone-history.js';
+import { must } from '../../../../src/base/assert.ts';
+import type { HistoryPoint } from '../../../../src/features/history/api.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { streams } from '../../../../src/state/streams/feature.ts';
+import { LoneHistory } from './lone-history.ts';
 
 const readings = 30;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { promiseHooks } from 'node:v8';
 import { Packr } from 'msgpackr';
-import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.js';
-import { LoneHistory } from './lone-history.js';
+import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.ts';
+import { LoneHistory } from './lone-history.ts';
 
 const topic = '/device/pump/1/message/property/report';
 const reports = 500;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { LoneHistory } from './lone-history.js';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { LoneHistory } from './lone-history.ts';
 
 describe('a history whose only node has once started with a clock a year ahead', () => {
   for (const isCompacted of [false, true]) {

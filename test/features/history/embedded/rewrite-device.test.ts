@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { pickRandom, SeededRandom } from '../../../../src/base/random.js';
-import type { HistoryPoint } from '../../../../src/features/history/api.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { move } from '../../../../src/features/history/query/corrections.js';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { askStore } from '../query-store.js';
-import { NaiveStore } from '../naive-store.js';
-import { collect } from '../store-contract.js';
-import { allAggregates, allTimes, LoneHistory } from './lone-history.js';
+import { pickRandom, SeededRandom } from '../../../../src/base/random.ts';
+import type { HistoryPoint } from '../../../../src/features/history/api.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { move } from '../../../../src/features/history/query/corrections.ts';
+import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { askStore } from '../query-store.ts';
+import { NaiveStore } from '../naive-store.ts';
+import { collect } from '../store-contract.ts';
+import { allAggregates, allTimes, LoneHistory } from './lone-history.ts';
 
 const hourMs = 3_600_000;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { HistoryPoint, HistoryValue } from '../../../../src/features/history/api.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { LoneHistory } from './lone-history.js';
+import type { HistoryPoint, HistoryValue } from '../../../../src/features/history/api.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { LoneHistory } from './lone-history.ts';
 
 const halfHourMs = 1_800_000;
 

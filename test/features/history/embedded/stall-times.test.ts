@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { must } from '../../../../src/base/assert.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 /** The longest time without a success on the healthy nodes, and after the healing on all nodes. A wipe begins with a kill. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { FreshData } from '../../../../src/features/history/embedded/fresh-data.js';
-import { dayMs, emptyManifest } from '../../../../src/features/history/embedded/machine/manifest.js';
-import type { PageStore } from '../../../../src/features/history/embedded/page-store.js';
-import { StoreReader } from '../../../../src/features/history/embedded/store-reader.js';
-import { StoreView } from '../../../../src/features/history/embedded/store-view.js';
-import { collect } from '../store-contract.js';
+import { FreshData } from '../../../../src/features/history/embedded/fresh-data.ts';
+import { dayMs, emptyManifest } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import type { PageStore } from '../../../../src/features/history/embedded/page-store.ts';
+import { StoreReader } from '../../../../src/features/history/embedded/store-reader.ts';
+import { StoreView } from '../../../../src/features/history/embedded/store-view.ts';
+import { collect } from '../store-contract.ts';
 
 describe('a query for a day whose readings have expired', () => {
   it('counts all late readings, also if their hourly summaries are too large to be stored', async () => {

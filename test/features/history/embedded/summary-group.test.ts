@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { SummaryGroup } from '../../../../src/features/history/embedded/summary-group.js';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { askStore } from '../query-store.js';
-import { collect } from '../store-contract.js';
-import { allTimes, LoneHistory } from './lone-history.js';
+import { must } from '../../../../src/base/assert.ts';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
+import { SummaryGroup } from '../../../../src/features/history/embedded/summary-group.ts';
+import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { askStore } from '../query-store.ts';
+import { collect } from '../store-contract.ts';
+import { allTimes, LoneHistory } from './lone-history.ts';
 
 describe('a group of devices in a query', () => {
   it('yields its summaries in batches, and carries a meter over from batch to batch', async () => {

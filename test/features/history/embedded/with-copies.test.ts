@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { healthyDisk } from '../../../../src/testing/sim-disk.js';
-import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { Plant } from '../../../state/resources/plant.js';
+import { must } from '../../../../src/base/assert.ts';
+import { healthyDisk } from '../../../../src/testing/sim-disk.ts';
+import { TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { Plant } from '../../../state/resources/plant.ts';
 
 const nodes = ['a', 'b', 'c'];
 const rounds = 60;

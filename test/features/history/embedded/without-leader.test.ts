@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Plant } from '../../../state/resources/plant.js';
+import { Plant } from '../../../state/resources/plant.ts';
 
 describe('an embedded history whose leader cannot start', () => {
   it('reports the reason within 20 seconds @slow', async () => {

@@ -4,17 +4,17 @@ import { join as joinPath } from 'node:path';
 import * as fc from 'fast-check';
 import { strToU8, unzipSync, zipSync } from 'fflate';
 import { parquetWriteBuffer } from 'hyparquet-writer';
-import { timeToText } from '../../../../src/base/date-text.js';
-import { readField } from '../../../../src/base/errors.js';
-import { mergeByPath } from '../../../../src/base/value-paths.js';
-import type { ProductModel, ValueModel } from '../../../../src/features/devices/api/product.js';
-import { checkPoint } from '../../../../src/features/history/query/check-point.js';
-import { makeCommandLine } from '../../../cli/cli-fixture.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
-import { makeFolder } from '../../../io/storage/real-folder.js';
-import { join, put, startBrokers } from '../../devices/network/listeners/fleet-site.js';
-import { Site } from '../../devices/network/listeners/site.js';
-import { openpyxlFile } from './openpyxl-file.js';
+import { timeToText } from '../../../../src/base/date-text.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import { mergeByPath } from '../../../../src/base/value-paths.ts';
+import type { ProductModel, ValueModel } from '../../../../src/features/devices/api/product.ts';
+import { checkPoint } from '../../../../src/features/history/query/check-point.ts';
+import { makeCommandLine } from '../../../cli/cli-fixture.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
+import { makeFolder } from '../../../io/storage/real-folder.ts';
+import { join, put, startBrokers } from '../../devices/network/listeners/fleet-site.ts';
+import { Site } from '../../devices/network/listeners/site.ts';
+import { openpyxlFile } from './openpyxl-file.ts';
 
 type Scalar = number | string | boolean;
 /** The values of one report, by the titles of `columns`. */

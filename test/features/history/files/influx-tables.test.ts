@@ -12,9 +12,9 @@
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import type { ProductModel } from '../../../../src/features/devices/api/product.js';
-import type { FileOptions } from '../../../../src/features/history/files/file-options.js';
-import { readCsv } from '../../../../src/features/history/files/read-csv.js';
+import type { ProductModel } from '../../../../src/features/devices/api/product.ts';
+import type { FileOptions } from '../../../../src/features/history/files/file-options.ts';
+import { readCsv } from '../../../../src/features/history/files/read-csv.ts';
 
 const fixture = (name: string): string => readFileSync(`test/fixtures/influxdb-1.6/${name}.txt`, 'utf8');
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { join, put, startBrokers, type Talker } from '../../devices/network/listeners/fleet-site.js';
-import { Site } from '../../devices/network/listeners/site.js';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { join, put, startBrokers, type Talker } from '../../devices/network/listeners/fleet-site.ts';
+import { Site } from '../../devices/network/listeners/site.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/devices.md', name);
 const [hourMs, dayMs] = [3_600_000, 86_400_000];

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.js';
-import { checkPoint } from '../../../../src/features/history/query/check-point.js';
-import { LayoutDecoder } from '../../../../src/io/codec/layout-decoder.js';
-import { LoneHistory } from '../embedded/lone-history.js';
+import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.ts';
+import { checkPoint } from '../../../../src/features/history/query/check-point.ts';
+import { LayoutDecoder } from '../../../../src/io/codec/layout-decoder.ts';
+import { LoneHistory } from '../embedded/lone-history.ts';
 
 const report = '/device/a/1/message/property/report';
 

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { matchesSegments, parsePattern, topicToSegments } from '../../../../src/base/topic.js';
-import { reportTopic } from '../../../../src/features/devices/api/device-topic.js';
-import { findName } from '../../../../src/features/devices/api/device-names.js';
+import { matchesSegments, parsePattern, topicToSegments } from '../../../../src/base/topic.ts';
+import { reportTopic } from '../../../../src/features/devices/api/device-topic.ts';
+import { findName } from '../../../../src/features/devices/api/device-names.ts';
 import {
   HistoryIntake,
   type IntakeOptions,
   type EventRows,
-} from '../../../../src/features/history/intake/history-intake.js';
-import { type HistoryScope, historyTopics } from '../../../../src/features/history/intake/history-topics.js';
-import { findStorable, isStorablePath } from '../../../../src/features/history/intake/reading-limits.js';
-import { toDeviceRecords } from '../../../../src/features/history/intake/written-points.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
-import { anyCharacter } from '../../../any-character.js';
+} from '../../../../src/features/history/intake/history-intake.ts';
+import { type HistoryScope, historyTopics } from '../../../../src/features/history/intake/history-topics.ts';
+import { findStorable, isStorablePath } from '../../../../src/features/history/intake/reading-limits.ts';
+import { toDeviceRecords } from '../../../../src/features/history/intake/written-points.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
+import { anyCharacter } from '../../../any-character.ts';
 
 const report = '/device/a/1/message/property/report';
 

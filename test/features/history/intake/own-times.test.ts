@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.js';
-import { TimestampAssigner } from '../../../../src/features/history/intake/own-times.js';
-import { LoneHistory } from '../embedded/lone-history.js';
+import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.ts';
+import { TimestampAssigner } from '../../../../src/features/history/intake/own-times.ts';
+import { LoneHistory } from '../embedded/lone-history.ts';
 
 const derived = '/history/a/1';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { toTenantBus } from '../../../../src/cluster/access/tenant-bus.js';
-import type { HistoryEntry } from '../../../../src/features/history/api.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { key, publish, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
-import type { RawClient } from '../../broker/gateway/mqtt-fixture.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { toTenantBus } from '../../../../src/cluster/access/tenant-bus.ts';
+import type { HistoryEntry } from '../../../../src/features/history/api.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { key, publish, subscribe, TenantSite } from '../../../cluster/access/tenant-site.ts';
+import type { RawClient } from '../../broker/gateway/mqtt-fixture.ts';
 
 const reports = "from: '/device/boiler/{device}/message/property/report'";
 const documents = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { listPeriods, listPeriodsInSlices, type PeriodPlan } from '../../../../src/features/history/machine/periods.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { listPeriods, listPeriodsInSlices, type PeriodPlan } from '../../../../src/features/history/machine/periods.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 function starts(every: PeriodPlan['every'], zone: string, from: string, to: string): string[] {
   const startsMs = listPeriods({ every, zone, fromMs: Date.parse(`${from}Z`), toMs: Date.parse(`${to}Z`) });

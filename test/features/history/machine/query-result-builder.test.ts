@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.js';
-import { ColumnsBuilder, sliceColumns } from '../../../../src/features/history/blocks/columns.js';
-import { DeviceSummarizer, hoursSuffice } from '../../../../src/features/history/blocks/device-summarizer.js';
-import { encodeHours } from '../blocks/whole-hours.js';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.ts';
+import { ColumnsBuilder, sliceColumns } from '../../../../src/features/history/blocks/columns.ts';
+import { DeviceSummarizer, hoursSuffice } from '../../../../src/features/history/blocks/device-summarizer.ts';
+import { encodeHours } from '../blocks/whole-hours.ts';
 import {
   decodeReadings,
   encodeReadings,
   mergeReadings,
-} from '../../../../src/features/history/blocks/reading-block.js';
-import type { DeviceSummaries, StoreQuery } from '../../../../src/features/history/history-store.js';
-import { QueryResultBuilder } from '../../../../src/features/history/machine/query-result-builder.js';
-import type { HistoryFill } from '../../../../src/features/history/api/history-data.js';
-import { hourMs, listPeriods, type PeriodPlan } from '../../../../src/features/history/machine/periods.js';
-import { checkResultCost, checkScanCost } from '../../../../src/features/history/machine/query-cost.js';
-import { meterStep, startSummary } from '../../../../src/features/history/machine/summary.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+} from '../../../../src/features/history/blocks/reading-block.ts';
+import type { DeviceSummaries, StoreQuery } from '../../../../src/features/history/history-store.ts';
+import { QueryResultBuilder } from '../../../../src/features/history/machine/query-result-builder.ts';
+import type { HistoryFill } from '../../../../src/features/history/api/history-data.ts';
+import { hourMs, listPeriods, type PeriodPlan } from '../../../../src/features/history/machine/periods.ts';
+import { checkResultCost, checkScanCost } from '../../../../src/features/history/machine/query-cost.ts';
+import { meterStep, startSummary } from '../../../../src/features/history/machine/summary.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 interface Reading {
   readonly device: string;

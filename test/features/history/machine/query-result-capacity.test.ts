@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { QueryResultCapacity } from '../../../../src/features/history/machine/query-result-capacity.js';
+import { QueryResultCapacity } from '../../../../src/features/history/machine/query-result-capacity.ts';
 
 describe('query results that are built concurrently', () => {
   it('share a memory limit, but the largest one and small ones always proceed', () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { SeededRandom } from '../../../../src/base/random.js';
-import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.js';
-import type { StoreQuery, StoreSelection } from '../../../../src/features/history/history-store.js';
-import type { Summary } from '../../../../src/features/history/machine/summary.js';
-import { askStore, type StoreQuestion } from '../query-store.js';
-import { LoneHistory } from '../embedded/lone-history.js';
-import { calculateRange, drawMeter, listDueNotes } from '../meter-samples.js';
-import { NaiveStore } from '../naive-store.js';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.ts';
+import type { StoreQuery, StoreSelection } from '../../../../src/features/history/history-store.ts';
+import type { Summary } from '../../../../src/features/history/machine/summary.ts';
+import { askStore, type StoreQuestion } from '../query-store.ts';
+import { LoneHistory } from '../embedded/lone-history.ts';
+import { calculateRange, drawMeter, listDueNotes } from '../meter-samples.ts';
+import { NaiveStore } from '../naive-store.ts';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 const startMs = 1000 * dayMs;

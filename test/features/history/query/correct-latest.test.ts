@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { settleLoading } from '../../../settle-loading.js';
-import { Plant } from '../../../state/resources/plant.js';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { settleLoading } from '../../../settle-loading.ts';
+import { Plant } from '../../../state/resources/plant.ts';
 
 describe('a deleted reading', () => {
   it('is replaced as the latest value by the previous reading, until the next report @slow', async () => {

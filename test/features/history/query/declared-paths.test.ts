@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { EdgeSite } from '../../edge/edge-site.js';
+import { EdgeSite } from '../../edge/edge-site.ts';
 
 describe('a property whose declared name has a dot @slow', () => {
   it('is found by that name after a device has reported it', async () => {

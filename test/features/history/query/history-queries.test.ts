@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../../src/base/cancel.js';
-import type { DeviceInfo } from '../../../../src/features/devices/api.js';
-import { matches } from '../../../../src/features/devices/directory/device-info.js';
-import type { HistoryEntry, HistoryPage, HistoryPoint } from '../../../../src/features/history/api.js';
-import { infoToLine } from '../../../../src/features/history/commands/print-history.js';
-import { documentToDefinition, type HistoryDefinition } from '../../../../src/features/history/history-definition.js';
-import { NodeHistories } from '../../../../src/features/history/node-histories.js';
-import { HistoryQueries } from '../../../../src/features/history/query/history-queries.js';
-import { positionToToken } from '../../../../src/features/history/query/page-token.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { NaiveStore } from '../naive-store.js';
+import { CancelSource } from '../../../../src/base/cancel.ts';
+import type { DeviceInfo } from '../../../../src/features/devices/api.ts';
+import { matches } from '../../../../src/features/devices/directory/device-info.ts';
+import type { HistoryEntry, HistoryPage, HistoryPoint } from '../../../../src/features/history/api.ts';
+import { infoToLine } from '../../../../src/features/history/commands/print-history.ts';
+import { documentToDefinition, type HistoryDefinition } from '../../../../src/features/history/history-definition.ts';
+import { NodeHistories } from '../../../../src/features/history/node-histories.ts';
+import { HistoryQueries } from '../../../../src/features/history/query/history-queries.ts';
+import { positionToToken } from '../../../../src/features/history/query/page-token.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { NaiveStore } from '../naive-store.ts';
 
 const cancel = new CancelSource();
 const [hourMs, dayMs] = [3_600_000, 86_400_000];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import { listRowsInSlices } from '../../../../src/features/history/query/result-rows.js';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import { listRowsInSlices } from '../../../../src/features/history/query/result-rows.ts';
 
 describe('history: the rows of a large result', () => {
   it('are listed completely, in slices', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { JobQueue, type RunHead, toHead } from '../../../../src/features/jobs/machine/job-queue.js';
-import { assignRuns } from '../../../../src/features/jobs/machine/job-rules.js';
-import { createRun } from '../../../../src/features/jobs/machine/run-records.js';
+import { JobQueue, type RunHead, toHead } from '../../../../src/features/jobs/machine/job-queue.ts';
+import { assignRuns } from '../../../../src/features/jobs/machine/job-rules.ts';
+import { createRun } from '../../../../src/features/jobs/machine/run-records.ts';
 
 class CountingQueue extends JobQueue {
   reads = 0;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { entryToText, findEntry, readBodies } from '../../../../src/features/jobs/machine/journal-entry.js';
-import { JournaledQueue, type SentChange } from '../../../../src/features/jobs/machine/journaled-queue.js';
-import { createRun, recordToText } from '../../../../src/features/jobs/machine/run-records.js';
+import { must } from '../../../../src/base/assert.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { entryToText, findEntry, readBodies } from '../../../../src/features/jobs/machine/journal-entry.ts';
+import { JournaledQueue, type SentChange } from '../../../../src/features/jobs/machine/journaled-queue.ts';
+import { createRun, recordToText } from '../../../../src/features/jobs/machine/run-records.ts';
 
 const toStart = (id: string, input?: unknown, priority = 0): SentChange => [
   id,

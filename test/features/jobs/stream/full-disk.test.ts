@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 let cluster: SimCluster;

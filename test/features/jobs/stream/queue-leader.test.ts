@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import type { JobHandler, JobOptions, JobRun, Jobs } from '../../../../src/features/jobs/api.js';
-import { jobs as jobsFeature } from '../../../../src/features/jobs/feature.js';
-import { jobsContract } from '../../../../src/features/jobs/wires.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { MemoryRegistry } from '../../../../src/testing/memory-registry.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { lagsOf } from '../../../../src/host/lags.js';
-import { registry as registryFeature } from '../../../../src/state/registry/feature.js';
-import { streams as streamsFeature } from '../../../../src/state/streams/feature.js';
+import { must } from '../../../../src/base/assert.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import type { JobHandler, JobOptions, JobRun, Jobs } from '../../../../src/features/jobs/api.ts';
+import { jobs as jobsFeature } from '../../../../src/features/jobs/feature.ts';
+import { jobsContract } from '../../../../src/features/jobs/wires.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import { MemoryRegistry } from '../../../../src/testing/memory-registry.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { lagsOf } from '../../../../src/host/lags.ts';
+import { registry as registryFeature } from '../../../../src/state/registry/feature.ts';
+import { streams as streamsFeature } from '../../../../src/state/streams/feature.ts';
 
 const stream = 'scalebus-job.work';
 const simPort = 7700;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import type { DeviceRow } from '../../../../src/features/rollouts/machine/device-rows.js';
-import type { DeviceSnapshot, SendOutcome } from '../../../../src/features/rollouts/machine/firmware-status.js';
+import { must } from '../../../../src/base/assert.ts';
+import type { DeviceRow } from '../../../../src/features/rollouts/machine/device-rows.ts';
+import type { DeviceSnapshot, SendOutcome } from '../../../../src/features/rollouts/machine/firmware-status.ts';
 import {
   countWaves,
   createHead,
   type RolloutSettings,
-} from '../../../../src/features/rollouts/machine/rollout-head.js';
-import { resendAfterSilenceMs, RolloutMachine } from '../../../../src/features/rollouts/machine/rollout-machine.js';
+} from '../../../../src/features/rollouts/machine/rollout-head.ts';
+import { resendAfterSilenceMs, RolloutMachine } from '../../../../src/features/rollouts/machine/rollout-machine.ts';
 
 const settings: RolloutSettings = {
   name: 'two',

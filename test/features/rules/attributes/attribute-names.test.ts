@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { findTopicDevice } from '../../../../src/features/rules/attributes/attribute-names.js';
-import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../../src/features/rules/rule-file-error.js';
-import type { DryRunDevice, DryRunEvent } from '../../../../src/features/rules/rule-view.js';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { readDryRunDevices } from '../../../../src/features/rules/dry-run/dry-run-devices.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { outputsOf } from '../dry-run-fixture.js';
+import { findTopicDevice } from '../../../../src/features/rules/attributes/attribute-names.ts';
+import { compileRules } from '../../../../src/features/rules/rule-compiler.ts';
+import { formatRuleFileError } from '../../../../src/features/rules/rule-file-error.ts';
+import type { DryRunDevice, DryRunEvent } from '../../../../src/features/rules/rule-view.ts';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { readDryRunDevices } from '../../../../src/features/rules/dry-run/dry-run-devices.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { outputsOf } from '../dry-run-fixture.ts';
 
 const head = 'name: r\nfrom: /device/boiler/{device}/message/**\n';
 const clock = new Simulator({ seed: 1 });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { fieldExamples, ruleExample } from '../../../../src/features/rules/check/field-examples.js';
-import { findHint } from '../../../../src/features/rules/check/rule-hints.js';
-import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError, type RuleFault } from '../../../../src/features/rules/rule-file-error.js';
-import type { ThingModel } from '../../../../src/features/devices/api/product.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { fieldExamples, ruleExample } from '../../../../src/features/rules/check/field-examples.ts';
+import { findHint } from '../../../../src/features/rules/check/rule-hints.ts';
+import { compileRules } from '../../../../src/features/rules/rule-compiler.ts';
+import { formatRuleFileError, type RuleFault } from '../../../../src/features/rules/rule-file-error.ts';
+import type { ThingModel } from '../../../../src/features/devices/api/product.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const boiler: ThingModel = {
   properties: { temperature: { type: 'number' }, place: { type: 'object', fields: { lat: { type: 'number' } } } },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 function doubtsOf(fields: string, from = '/device/boiler/{device}/message/**'): string {
   const [rule] = yamlToRules(`name: r\nfrom: ${from}\nto: /out\n${fields}`, new Simulator({ seed: 1 }));

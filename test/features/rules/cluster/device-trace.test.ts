@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { firstValueFrom } from 'rxjs';
-import { createMqttBroker, createNode } from '../../../../src/index.js';
-import { runRuleText } from '../cluster-rules.js';
-import { startWebServer } from '../steps/outside-servers.js';
+import { createMqttBroker, createNode } from '../../../../src/index.ts';
+import { runRuleText } from '../cluster-rules.ts';
+import { startWebServer } from '../steps/outside-servers.ts';
 
 interface Span {
   readonly name: string;

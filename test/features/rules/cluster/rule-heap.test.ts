@@ -1,8 +1,8 @@
 import { deepEqual, match } from 'node:assert/strict';
-import { serveRules } from '../../../../src/features/rules/cluster/rule-service.js';
-import { ruleContract } from '../../../../src/features/rules/operations.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { serveRules } from '../../../../src/features/rules/cluster/rule-service.ts';
+import { ruleContract } from '../../../../src/features/rules/operations.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 const named = (count: number): string =>
   `name: r\nfrom: /in\nsteps:\n${Array.from({ length: count }, (_, at) => `  - { name: n${at}, select: 1 }\n`).join('')}`;

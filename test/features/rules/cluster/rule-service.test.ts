@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { ServiceClient } from '../../../../src/index.js';
-import { defineRuleStep } from '../../../../src/features/rules/define-rule-step.js';
-import type { RuleActivity } from '../../../../src/features/rules/rule-view.js';
-import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { ruleContract } from '../../../../src/features/rules/operations.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { runRuleText } from '../cluster-rules.js';
+import type { ServiceClient } from '../../../../src/index.ts';
+import { defineRuleStep } from '../../../../src/features/rules/define-rule-step.ts';
+import type { RuleActivity } from '../../../../src/features/rules/rule-view.ts';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
+import { ruleContract } from '../../../../src/features/rules/operations.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { runRuleText } from '../cluster-rules.ts';
 
 const hot =
   '# Too hot\nname: hot\nfrom: /in/{id}\nplacement: spread\nwhere: value.t > 30\nsteps:\n  - parallel: [{ to: /out }]\n';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { sendHttp } from '../../../../src/features/rules/cluster/send-http.js';
+import { sendHttp } from '../../../../src/features/rules/cluster/send-http.ts';
 
 const data = { place: 'Köln' };
 const json = JSON.stringify(data);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { keepFirstParts } from '../../../../src/features/rules/cluster/value-text.js';
+import { keepFirstParts } from '../../../../src/features/rules/cluster/value-text.ts';
 
 describe('keepFirstParts', () => {
   it('returns a small value as it is', () => {

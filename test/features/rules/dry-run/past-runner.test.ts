@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { CancelSource } from '../../../../src/base/cancel.js';
-import { toWallMs } from '../../../../src/base/clock.js';
-import { parsePattern } from '../../../../src/base/topic.js';
-import { PastEvents } from '../../../../src/features/rules/dry-run/past-events.js';
-import { callWire } from '../../../../src/host/operations/call-nodes.js';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import type { PastRequest, PastResult, PastRun } from '../../../../src/features/rules/dry-run/past-results.js';
-import { fillWire, tryPastWire } from '../../../../src/features/rules/dry-run/past-wires.js';
-import { typeCommand } from '../../../cli/sim-command.js';
-import { key, TenantSite } from '../../../cluster/access/tenant-site.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { settleLoading } from '../../../settle-loading.js';
-import { Plant } from '../../../state/resources/plant.js';
+import { CancelSource } from '../../../../src/base/cancel.ts';
+import { toWallMs } from '../../../../src/base/clock.ts';
+import { parsePattern } from '../../../../src/base/topic.ts';
+import { PastEvents } from '../../../../src/features/rules/dry-run/past-events.ts';
+import { callWire } from '../../../../src/host/operations/call-nodes.ts';
+import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import type { PastRequest, PastResult, PastRun } from '../../../../src/features/rules/dry-run/past-results.ts';
+import { fillWire, tryPastWire } from '../../../../src/features/rules/dry-run/past-wires.ts';
+import { typeCommand } from '../../../cli/sim-command.ts';
+import { key, TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { settleLoading } from '../../../settle-loading.ts';
+import { Plant } from '../../../state/resources/plant.ts';
 
 const topicOf = (id: string, product = 'p'): string => `/device/${product}/${id}/message/property/report`;
 const ruleOf = (fields: string, name = 'r'): string =>

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { PushQueue } from '../../../../src/base/collections/push-queue.js';
-import { Pending } from '../../../../src/base/pending.js';
-import { toJson } from '../../../../src/base/plain-json.js';
-import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
-import type { Alarm, AlarmPage } from '../../../../src/features/rules/api/rule-state.js';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { alarmMirrorsOf } from '../../../../src/features/rules/edges/alarm-mirrors.js';
-import { readEdgeAlarm } from '../../../../src/features/rules/edges/read-edge-alarm.js';
-import { alarmsContract } from '../../../../src/features/rules/operations.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { HttpClient, type HttpRequest } from '../../../../src/io/http-client/http-client.js';
-import { sentToText } from '../../../console/sent-text.js';
-import type { PairOptions } from '../../edge/edge-pair.js';
-import { EdgeSite, leakRule } from '../../edge/edge-site.js';
+import { PushQueue } from '../../../../src/base/collections/push-queue.ts';
+import { Pending } from '../../../../src/base/pending.ts';
+import { toJson } from '../../../../src/base/plain-json.ts';
+import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.ts';
+import type { Alarm, AlarmPage } from '../../../../src/features/rules/api/rule-state.ts';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { alarmMirrorsOf } from '../../../../src/features/rules/edges/alarm-mirrors.ts';
+import { readEdgeAlarm } from '../../../../src/features/rules/edges/read-edge-alarm.ts';
+import { alarmsContract } from '../../../../src/features/rules/operations.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { HttpClient, type HttpRequest } from '../../../../src/io/http-client/http-client.ts';
+import { sentToText } from '../../../console/sent-text.ts';
+import type { PairOptions } from '../../edge/edge-pair.ts';
+import { EdgeSite, leakRule } from '../../edge/edge-site.ts';
 
 const sides = ['hub', 'edge'] as const;
 const toLine = ({ rule, key, edge, seen }: Alarm): string =>

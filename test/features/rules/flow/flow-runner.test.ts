@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { toJson } from '../../../../src/base/plain-json.js';
-import { defineRuleStep } from '../../../../src/features/rules/define-rule-step.js';
-import type { RuleCounters } from '../../../../src/features/rules/api.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { runRuleText } from '../cluster-rules.js';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { toJson } from '../../../../src/base/plain-json.ts';
+import { defineRuleStep } from '../../../../src/features/rules/define-rule-step.ts';
+import type { RuleCounters } from '../../../../src/features/rules/api.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { runRuleText } from '../cluster-rules.ts';
 
 const broken = 'command: { product: p, device: gone, name: x }';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { readConditionValue } from '../../../../src/expression/condition-values.js';
-import { findReasonText } from '../../../../src/features/rules/api/alarm-value.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { recoverTrend, updateTrend, withTrend } from '../../../../src/features/rules/machine/alarm-trend.js';
+import { readConditionValue } from '../../../../src/expression/condition-values.ts';
+import { findReasonText } from '../../../../src/features/rules/api/alarm-value.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { recoverTrend, updateTrend, withTrend } from '../../../../src/features/rules/machine/alarm-trend.ts';
 
 describe('the trend of an alarm that an earlier release has raised', () => {
   const alarm: Alarm = {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { FailureStreak } from '../../../../src/features/rules/machine/failure-streak.js';
+import { FailureStreak } from '../../../../src/features/rules/machine/failure-streak.ts';
 
 /** `count` tries, one in each second, of which every `nth` fails. */
 function runTries(run: FailureStreak, from: number, count: number, nth: number): boolean {

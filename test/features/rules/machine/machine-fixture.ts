@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.js';
-import { RuleMachine } from '../../../../src/features/rules/machine/rule-machine.js';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.ts';
+import { RuleMachine } from '../../../../src/features/rules/machine/rule-machine.ts';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** The machine of a rule, and the list that gets its outputs. */
 export function createMachine(text: string, mayHold = true): { machine: RuleMachine; outputs: unknown[] } {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { ByteWriter } from '../../../../src/base/bytes.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
-import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
-import { mergeSides } from '../../../../src/features/rules/machine/merge-state.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { head } from '../state/local-rule.js';
-import { createMachine, toEvent } from './machine-fixture.js';
+import { ByteWriter } from '../../../../src/base/bytes.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.ts';
+import { KeyState } from '../../../../src/features/rules/machine/key-state.ts';
+import { mergeSides } from '../../../../src/features/rules/machine/merge-state.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { head } from '../state/local-rule.ts';
+import { createMachine, toEvent } from './machine-fixture.ts';
 
 type Events = readonly (readonly [atMs: number, value: unknown])[];
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteWriter } from '../../../../src/base/bytes.js';
-import { aggregateKinds } from '../../../../src/features/rules/machine/aggregates.js';
-import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
-import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { head } from '../state/local-rule.js';
-import { createMachine, toEvent } from './machine-fixture.js';
+import { ByteWriter } from '../../../../src/base/bytes.ts';
+import { aggregateKinds } from '../../../../src/features/rules/machine/aggregates.ts';
+import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.ts';
+import { KeyState } from '../../../../src/features/rules/machine/key-state.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { head } from '../state/local-rule.ts';
+import { createMachine, toEvent } from './machine-fixture.ts';
 
 const codec = createMsgpackCodec({ codeGeneration: false });
 const startMs = Date.parse('2026-01-05T10:00:00Z');

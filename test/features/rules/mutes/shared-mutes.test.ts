@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { devicesContract } from '../../../../src/features/devices/operations.js';
-import type { HistoryNote } from '../../../../src/features/devices/api/history-notes.js';
-import { historyNotesOf } from '../../../../src/features/devices/api/history-notes.js';
-import type { Alarm, MuteRequest } from '../../../../src/features/rules/api/rule-state.js';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
-import { MuteTable } from '../../../../src/features/rules/mutes/mute-table.js';
-import { mutesContract } from '../../../../src/features/rules/mutes/mutes-contract.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { devicesContract } from '../../../../src/features/devices/operations.ts';
+import type { HistoryNote } from '../../../../src/features/devices/api/history-notes.ts';
+import { historyNotesOf } from '../../../../src/features/devices/api/history-notes.ts';
+import type { Alarm, MuteRequest } from '../../../../src/features/rules/api/rule-state.ts';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
+import { MuteTable } from '../../../../src/features/rules/mutes/mute-table.ts';
+import { mutesContract } from '../../../../src/features/rules/mutes/mutes-contract.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 
 const rule = `name: r
 from: /device/{product}/{device}/message/property/report

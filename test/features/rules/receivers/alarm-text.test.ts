@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { textToBytes } from '../../../../src/base/text.js';
-import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.js';
-import { utf8Length } from '../../../../src/base/text.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { alarmsToText, alarmsToTitle, truncateUtf8 } from '../../../../src/features/rules/receivers/alarm-text.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.ts';
+import { utf8Length } from '../../../../src/base/text.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { alarmsToText, alarmsToTitle, truncateUtf8 } from '../../../../src/features/rules/receivers/alarm-text.ts';
 
 const base = { id: 'i', rule: 'leak', change: 'raised', active: true, seen: false, severity: 'major' } as const;
 const alarmOf = (key: string, more: Partial<Alarm> = {}): Alarm => ({

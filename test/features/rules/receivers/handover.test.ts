@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { receiverOf, ReceiverSite, ruleOf } from './receiver-site.js';
+import { receiverOf, ReceiverSite, ruleOf } from './receiver-site.ts';
 
 describe('a message that is on its way while the queue of its receiver moves', () => {
   async function start(names: string[]): Promise<ReceiverSite> {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { CancelSource } from '../../../../src/base/cancel.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import type { Mail } from '../../../../src/features/rules/api/rule-services.js';
-import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { sendMail } from '../../../../src/features/rules/cluster/send-mail.js';
-import { startMailServer } from '../steps/outside-servers.js';
-import { ReceiverSite, ruleOf } from './receiver-site.js';
+import { CancelSource } from '../../../../src/base/cancel.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import type { Mail } from '../../../../src/features/rules/api/rule-services.ts';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
+import { sendMail } from '../../../../src/features/rules/cluster/send-mail.ts';
+import { startMailServer } from '../steps/outside-servers.ts';
+import { ReceiverSite, ruleOf } from './receiver-site.ts';
 
 const mail = "mail: { server: 'smtp://mail.test', from: a@x.test, to: [day@x.test, night@x.test] }";
 const receiver = (more = ''): string => `{ kind: receiver, name: shift, ${mail}${more} }`;

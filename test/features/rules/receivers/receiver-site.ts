@@ -1,11 +1,11 @@
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { type Concern, healthOf } from '../../../../src/host/node-health.js';
-import type { HttpResponse } from '../../../../src/features/rules/api/rule-services.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { alarmsContract } from '../../../../src/features/rules/operations.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { Plant } from '../../../state/resources/plant.js';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { type Concern, healthOf } from '../../../../src/host/node-health.ts';
+import type { HttpResponse } from '../../../../src/features/rules/api/rule-services.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
+import { alarmsContract } from '../../../../src/features/rules/operations.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import { Plant } from '../../../state/resources/plant.ts';
 
 /** What a webhook has taken. */
 export interface Posted {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.js';
-import { receiversOf } from '../../../../src/features/rules/receivers/node-receivers.js';
-import type { Metrics } from '../../../../src/io/metrics/api.js';
-import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { receiverOf, ReceiverSite, ruleOf } from './receiver-site.js';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.ts';
+import { receiversOf } from '../../../../src/features/rules/receivers/node-receivers.ts';
+import type { Metrics } from '../../../../src/io/metrics/api.ts';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { receiverOf, ReceiverSite, ruleOf } from './receiver-site.ts';
 
 const notify = (more = ''): string =>
   `, notify: { webhook: 'http://chat.test/step', text: '{key} {alarm.change}'${more} }`;

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
-import { CancelSource } from '../../../../src/base/cancel.js';
-import type { HttpResponse, HttpRequest, Mail } from '../../../../src/features/rules/api/rule-services.js';
+import { CancelSource } from '../../../../src/base/cancel.ts';
+import type { HttpResponse, HttpRequest, Mail } from '../../../../src/features/rules/api/rule-services.ts';
 import {
   documentToSettings,
   type ReceiverSettings,
-} from '../../../../src/features/rules/receivers/receiver-settings.js';
-import { sendNotice } from '../../../../src/features/rules/receivers/send-notice.js';
-import { createDryRunServices } from '../../../../src/features/rules/dry-run/dry-run-services.js';
-import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
-import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import { receiverResource } from '../../../../src/features/rules/receivers/options.js';
+} from '../../../../src/features/rules/receivers/receiver-settings.ts';
+import { sendNotice } from '../../../../src/features/rules/receivers/send-notice.ts';
+import { createDryRunServices } from '../../../../src/features/rules/dry-run/dry-run-services.ts';
+import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.ts';
+import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.ts';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import { receiverResource } from '../../../../src/features/rules/receivers/options.ts';
 import { parse } from 'yaml';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const url = "url: 'https://chat.test/send?key=hunter2secret'";
 

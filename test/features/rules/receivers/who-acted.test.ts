@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.js';
-import { ReceiverSite, receiverOf, ruleOf } from './receiver-site.js';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.ts';
+import { ReceiverSite, receiverOf, ruleOf } from './receiver-site.ts';
 
 describe('the message about the end of an acknowledged alarm @slow', () => {
   it('tells who has acknowledged it from who has cleared it', async () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import type { KeyedRule } from '../../../../src/features/rules/state/keyed-rule.js';
-import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
-import { createLocalRole, type RuleRole } from '../../../../src/features/rules/state/rule-role.js';
-import type { PlacedRole, PlacementRole } from '../../../../src/state/placement/api.js';
-import { head, LocalRule } from '../state/local-rule.js';
+import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import type { KeyedRule } from '../../../../src/features/rules/state/keyed-rule.ts';
+import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.ts';
+import { createLocalRole, type RuleRole } from '../../../../src/features/rules/state/rule-role.ts';
+import type { PlacedRole, PlacementRole } from '../../../../src/state/placement/api.ts';
+import { head, LocalRule } from '../state/local-rule.ts';
 
 /** A search is priced by the length of its list, and this one ends at the first item. So it is cheap for a test. */
 const costly = "'value.list.all(x, 0.0 in value.list)'";

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { packResult } from '../../../../src/features/rules/scheduling/pack-result.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { packResult } from '../../../../src/features/rules/scheduling/pack-result.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 
 describe('a large expression result that is an object owned by the program', () => {
   it('is encoded with every change that the program has made during a pause', () => {

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
-import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import type { RuleExtensions, RuleStep, RuleValue } from '../../../../src/features/rules/api.js';
-import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
-import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
-import { packKnown } from '../../../../src/io/codec/known-bytes.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import type { SinkClaim, Sinks } from '../../../../src/state/sinks/api.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { head, LocalRule } from '../state/local-rule.js';
-import { outputsOf } from '../dry-run-fixture.js';
+import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import type { RuleExtensions, RuleStep, RuleValue } from '../../../../src/features/rules/api.ts';
+import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.ts';
+import { compileRules } from '../../../../src/features/rules/rule-compiler.ts';
+import { RuleRunner } from '../../../../src/features/rules/rule-runner.ts';
+import { packKnown } from '../../../../src/io/codec/known-bytes.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import type { SinkClaim, Sinks } from '../../../../src/state/sinks/api.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { head, LocalRule } from '../state/local-rule.ts';
+import { outputsOf } from '../dry-run-fixture.ts';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 /** Its loops need more steps than `expressionStepsMax` below, and few enough for a fast test. */

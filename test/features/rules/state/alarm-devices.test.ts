@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { type AlarmNames, alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
-import { type DeviceSet, hasTopic } from '../../../../src/cluster/access/scope.js';
-import { LocalRule } from './local-rule.js';
+import { type AlarmNames, alarmToDevice } from '../../../../src/cluster/access/alarm-device.ts';
+import { type DeviceSet, hasTopic } from '../../../../src/cluster/access/scope.ts';
+import { LocalRule } from './local-rule.ts';
 
 const boilers = '/device/boiler/{device}/report';
 const mean = 'window: 1m\naggregate: { mean: { avg: value } }\nalarm: { raise: mean > 80 }';

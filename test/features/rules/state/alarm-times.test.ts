@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
-import { isSameState } from '../../../../src/features/rules/state/dry-run.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { createMachine, toEvent } from '../machine/machine-fixture.js';
-import { head, LocalRule } from './local-rule.js';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { KeyState } from '../../../../src/features/rules/machine/key-state.ts';
+import { isSameState } from '../../../../src/features/rules/state/dry-run.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { createMachine, toEvent } from '../machine/machine-fixture.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 const reports = 'name: r\nfrom: /device/boiler/{device}/message/property/report\n';
 const hot = 'alarm: { raise: value.t > 80 }';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { readField } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
-import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
-import { withReplication } from '../../../../src/testing/sim-cluster.js';
+import { must } from '../../../../src/base/assert.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.ts';
+import type { RuleHost } from '../../../../src/features/rules/state/rule-host.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const head = 'name: r\nfrom: /in/{device}\neach: device\n';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { must } from '../../../../src/base/assert.js';
-import { after as later } from '../../../../src/base/clock.js';
-import { loadDevices } from '../../../../src/features/devices/api/directory.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { withReplication } from '../../../../src/testing/sim-cluster.js';
-import { head, LocalRule } from './local-rule.js';
+import { must } from '../../../../src/base/assert.ts';
+import { after as later } from '../../../../src/base/clock.ts';
+import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 const hourMs = 3_600_000;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { RuleState } from '../../../../src/features/rules/state/rule-state.js';
-import { createTimedProtocol } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { startFleet } from '../../devices/directory/fleet-fixture.js';
-import { runRuleText } from '../cluster-rules.js';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { RuleState } from '../../../../src/features/rules/state/rule-state.ts';
+import { createTimedProtocol } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { startFleet } from '../../devices/directory/fleet-fixture.ts';
+import { runRuleText } from '../cluster-rules.ts';
 
 const head = 'name: r\nfrom: /device/p/{device}/message/property/report\neach: device\n';
 const hot = 'alarm: { raise: value.properties.t > settings.?limit.orValue(90) }';

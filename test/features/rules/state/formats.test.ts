@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { ByteWriter } from '../../../../src/base/bytes.js';
-import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
-import { KeyState, OpenWindow } from '../../../../src/features/rules/machine/key-state.js';
-import { WakeList } from '../../../../src/features/rules/machine/wake-list.js';
-import { createLocalRole } from '../../../../src/features/rules/state/rule-role.js';
-import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
-import { readTable } from '../../../../src/features/rules/cluster/rule-tables.js';
-import type { PlacedRole } from '../../../../src/state/placement/api.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { head, LocalRule } from './local-rule.js';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { ByteWriter } from '../../../../src/base/bytes.ts';
+import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.ts';
+import { KeyState, OpenWindow } from '../../../../src/features/rules/machine/key-state.ts';
+import { WakeList } from '../../../../src/features/rules/machine/wake-list.ts';
+import { createLocalRole } from '../../../../src/features/rules/state/rule-role.ts';
+import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.ts';
+import { readTable } from '../../../../src/features/rules/cluster/rule-tables.ts';
+import type { PlacedRole } from '../../../../src/state/placement/api.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 describe('the records of rules', () => {
   const codec = createMsgpackCodec({ codeGeneration: false });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { outdatedHeader, receivedHeader } from '../../../../src/cluster/access/system-names.js';
-import { Budget } from '../../../../src/expression/budget.js';
-import type { KeyOutput } from '../../../../src/features/rules/machine/rule-effects.js';
-import { TenantQuota } from '../../../../src/features/rules/quota/tenant-quota.js';
-import { Outbox } from '../../../../src/features/rules/state/outbox.js';
-import { OwnedSlot } from '../../../../src/features/rules/state/owned-slot.js';
-import { heapToCapacity } from '../../../../src/features/rules/state/state-capacity.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { outdatedHeader, receivedHeader } from '../../../../src/cluster/access/system-names.ts';
+import { Budget } from '../../../../src/expression/budget.ts';
+import type { KeyOutput } from '../../../../src/features/rules/machine/rule-effects.ts';
+import { TenantQuota } from '../../../../src/features/rules/quota/tenant-quota.ts';
+import { Outbox } from '../../../../src/features/rules/state/outbox.ts';
+import { OwnedSlot } from '../../../../src/features/rules/state/owned-slot.ts';
+import { heapToCapacity } from '../../../../src/features/rules/state/state-capacity.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const reportOf = (device: string, headers: Record<string, string>): KeyOutput => ({
   id: device,

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { defineService } from '../../../../src/cluster/rpc/contract.js';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { head } from './local-rule.js';
+import { defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { head } from './local-rule.ts';
 
 const names = ['a', 'b', 'c'];
 const alarm = `${head}alarm: { raise: value }\n`;

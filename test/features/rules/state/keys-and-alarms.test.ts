@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { head, LocalRule } from './local-rule.js';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 describe('the keys of a rule', () => {
   it('need one timer for 100,000 silent devices, and none after the stop @slow', async () => {

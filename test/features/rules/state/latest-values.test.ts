@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { LatestValues } from '../../../../src/features/rules/state/latest-values.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { head, LocalRule } from './local-rule.js';
+import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { LatestValues } from '../../../../src/features/rules/state/latest-values.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 const topic = '/device/shelly/s/message/property/report';
 const whole = { timeMs: 1, properties: { 'switch:0': { output: true, apower: 0 } } };

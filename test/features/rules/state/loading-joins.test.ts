@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { head, withTable } from './local-rule.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { head, withTable } from './local-rule.ts';
 
 const names = ['a', 'b', 'c'];
 const devices = Array.from({ length: 30 }, (_, index) => `d${index}`);

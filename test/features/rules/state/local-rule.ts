@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { after, type Clock, toWallMs } from '../../../../src/base/clock.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
-import type { RuleRunnerOptions, RuleStats } from '../../../../src/features/rules/runner-options.js';
-import type { RuleCluster, RuleHost } from '../../../../src/features/rules/state/rule-host.js';
-import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.js';
-import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
-import { readTable } from '../../../../src/features/rules/cluster/rule-tables.js';
-import type { BusApi } from '../../../../src/cluster/bus/api.js';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { after, type Clock, toWallMs } from '../../../../src/base/clock.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { RuleRunner } from '../../../../src/features/rules/rule-runner.ts';
+import type { RuleRunnerOptions, RuleStats } from '../../../../src/features/rules/runner-options.ts';
+import type { RuleCluster, RuleHost } from '../../../../src/features/rules/state/rule-host.ts';
+import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.ts';
+import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.ts';
+import { readTable } from '../../../../src/features/rules/cluster/rule-tables.ts';
+import type { BusApi } from '../../../../src/cluster/bus/api.ts';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** The beginning of most rules in these tests. */
 export const head = 'name: r\nfrom: /in/{device}\neach: device\n';

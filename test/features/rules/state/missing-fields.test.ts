@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { findHint } from '../../../../src/features/rules/check/rule-hints.js';
-import { ruleContract } from '../../../../src/features/rules/operations.js';
-import { startFleet } from '../../devices/directory/fleet-fixture.js';
-import { runRuleText } from '../cluster-rules.js';
-import { createMachine, toEvent } from '../machine/machine-fixture.js';
-import { head, LocalRule } from './local-rule.js';
+import { findHint } from '../../../../src/features/rules/check/rule-hints.ts';
+import { ruleContract } from '../../../../src/features/rules/operations.ts';
+import { startFleet } from '../../devices/directory/fleet-fixture.ts';
+import { runRuleText } from '../cluster-rules.ts';
+import { createMachine, toEvent } from '../machine/machine-fixture.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 describe('a report without the field of an alarm', () => {
   const conditions: readonly (readonly [string, object, boolean | undefined])[] = [

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
-import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { startFleet } from '../../devices/directory/fleet-fixture.js';
-import { runRuleText } from '../cluster-rules.js';
-import { LocalRule } from './local-rule.js';
+import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.ts';
+import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { startFleet } from '../../devices/directory/fleet-fixture.ts';
+import { runRuleText } from '../cluster-rules.ts';
+import { LocalRule } from './local-rule.ts';
 
 const reports = 'name: r\nfrom: /device/p/{device}/message/property/report\neach: device\n';
 const states = 'name: r\nfrom: /device-state/p/{device}\neach: device\n';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { Pending } from '../../../../src/base/pending.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
+import { Pending } from '../../../../src/base/pending.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.ts';
 import {
   createLocalRole,
   latestMark,
@@ -10,10 +10,10 @@ import {
   type RuleRole,
   type SlotChange,
   writeList,
-} from '../../../../src/features/rules/state/rule-role.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import type { KeyCall, PlacementRole } from '../../../../src/state/placement/api.js';
-import { head, LocalRule } from './local-rule.js';
+} from '../../../../src/features/rules/state/rule-role.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import type { KeyCall, PlacementRole } from '../../../../src/state/placement/api.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 const note = 'x'.repeat(10_000);
 const keys = Array.from({ length: 200 }, (_, at) => `k${at + 100}`);

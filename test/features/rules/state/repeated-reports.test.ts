@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { orderHeader } from '../../../../src/features/devices/api/machine/report-order.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
-import { withReplication } from '../../../../src/testing/sim-cluster.js';
+import { must } from '../../../../src/base/assert.ts';
+import { orderHeader } from '../../../../src/features/devices/api/machine/report-order.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const topic = '/device/boiler/b1/message/property/report';

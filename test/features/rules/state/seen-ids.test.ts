@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SeenIds } from '../../../../src/features/rules/state/seen-ids.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { SeenIds } from '../../../../src/features/rules/state/seen-ids.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 
 describe('the ids that a rule has seen', () => {
   it('expire ten minutes after they were renewed', () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { toScopedRequest } from '../../../../src/features/rules/scoped-alarms.js';
-import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
-import { createLocalRole } from '../../../../src/features/rules/state/rule-role.js';
-import type { PlacementRole } from '../../../../src/state/placement/api.js';
-import type { PermissionHolder } from '../../../../src/host/operations/operation-request.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { head, LocalRule } from './local-rule.js';
+import { toScopedRequest } from '../../../../src/features/rules/scoped-alarms.ts';
+import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.ts';
+import { createLocalRole } from '../../../../src/features/rules/state/rule-role.ts';
+import type { PlacementRole } from '../../../../src/state/placement/api.ts';
+import type { PermissionHolder } from '../../../../src/host/operations/operation-request.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 const note = 'x'.repeat(10_000);
 const keyCount = 150;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { after, type CancelTimer, type Clock, toWallMs } from '../../../../src/base/clock.js';
-import { readField } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
-import { nodeRunners } from '../../../../src/features/rules/cluster/node-runners.js';
-import type { BusApi, BusEvent } from '../../../../src/cluster/bus/api.js';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { LocalRule, withTable } from './local-rule.js';
+import { after, type CancelTimer, type Clock, toWallMs } from '../../../../src/base/clock.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { RuleRunner } from '../../../../src/features/rules/rule-runner.ts';
+import { nodeRunners } from '../../../../src/features/rules/cluster/node-runners.ts';
+import type { BusApi, BusEvent } from '../../../../src/cluster/bus/api.ts';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { LocalRule, withTable } from './local-rule.ts';
 
 interface Row {
   readonly atMs: number;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { zoneToOffsets } from '../../../../src/base/time/zone-offsets.js';
-import { dayMs, WindowCalendar } from '../../../../src/features/rules/machine/window-calendar.js';
-import { head, LocalRule } from './local-rule.js';
+import { zoneToOffsets } from '../../../../src/base/time/zone-offsets.ts';
+import { dayMs, WindowCalendar } from '../../../../src/features/rules/machine/window-calendar.ts';
+import { head, LocalRule } from './local-rule.ts';
 
 const out = `${head}to: /out/{key}\n`;
 const timed = `${out}time: value\nlate: 10s\nwindow: 5m\nselect: [key, count]`;

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
-import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { defineService } from '../../../../src/cluster/rpc/contract.js';
-import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
-import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { Outbox } from '../../../../src/features/rules/state/outbox.js';
-import { OwnedSlot } from '../../../../src/features/rules/state/owned-slot.js';
-import { readList } from '../../../../src/features/rules/state/rule-role.js';
-import { heapToCapacity } from '../../../../src/features/rules/state/state-capacity.js';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { toEvent } from '../machine/machine-fixture.js';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { head } from '../state/local-rule.js';
-import { outputsOf } from '../dry-run-fixture.js';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
+import { defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
+import { Outbox } from '../../../../src/features/rules/state/outbox.ts';
+import { OwnedSlot } from '../../../../src/features/rules/state/owned-slot.ts';
+import { readList } from '../../../../src/features/rules/state/rule-role.ts';
+import { heapToCapacity } from '../../../../src/features/rules/state/state-capacity.ts';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { toEvent } from '../machine/machine-fixture.ts';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { head } from '../state/local-rule.ts';
+import { outputsOf } from '../dry-run-fixture.ts';
 
 const leak = `${head}alarm: { raise: value }\n`;
 const notify = (more = ''): string =>

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { CancelSource } from '../../../../src/base/cancel.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { hopsHeader } from '../../../../src/features/rules/rule-hops.js';
-import { createRuleCounters } from '../../../../src/features/rules/rule-counters.js';
-import { command } from '../../../../src/features/rules/steps/command.js';
-import { everyMs, Throttle } from '../../../../src/features/rules/steps/every-ms.js';
-import { to } from '../../../../src/features/rules/steps/to.js';
-import { where } from '../../../../src/features/rules/steps/where.js';
-import type { RuleContext, RuleMessage, RuleNode, RuleStep } from '../../../../src/features/rules/api.js';
-import { checkRuleNode, ruleMessage } from '../../../../src/testing/conformance/rule-node.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
-import { PlainCluster } from '../../devices/plain-bus.js';
+import { CancelSource } from '../../../../src/base/cancel.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { hopsHeader } from '../../../../src/features/rules/rule-hops.ts';
+import { createRuleCounters } from '../../../../src/features/rules/rule-counters.ts';
+import { command } from '../../../../src/features/rules/steps/command.ts';
+import { everyMs, Throttle } from '../../../../src/features/rules/steps/every-ms.ts';
+import { to } from '../../../../src/features/rules/steps/to.ts';
+import { where } from '../../../../src/features/rules/steps/where.ts';
+import type { RuleContext, RuleMessage, RuleNode, RuleStep } from '../../../../src/features/rules/api.ts';
+import { checkRuleNode, ruleMessage } from '../../../../src/testing/conformance/rule-node.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
+import { PlainCluster } from '../../devices/plain-bus.ts';
 
 const mocha = { describe, it };
 

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterNode } from '../../../../src/node/cluster-node.js';
-import { createNode } from '../../../../src/node/create-node.js';
-import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { startRules } from '../../../../src/features/rules/node-rules.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
-import { runRuleText } from '../cluster-rules.js';
-import { outputsOf } from '../dry-run-fixture.js';
-import { type KeepingServer, type KeptRequest, startMailServer, startWebServer } from './outside-servers.js';
+import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
+import { createNode } from '../../../../src/node/create-node.ts';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
+import { startRules } from '../../../../src/features/rules/node-rules.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
+import { runRuleText } from '../cluster-rules.ts';
+import { outputsOf } from '../dry-run-fixture.ts';
+import { type KeepingServer, type KeptRequest, startMailServer, startWebServer } from './outside-servers.ts';
 
 describe('steps that call other servers', () => {
   const statuses: number[] = [];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import type { TotalPlan } from '../../../../src/features/rules/machine/rule-plan.js';
-import { TotalTable } from '../../../../src/features/rules/totals/total-table.js';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import type { TotalPlan } from '../../../../src/features/rules/machine/rule-plan.ts';
+import { TotalTable } from '../../../../src/features/rules/totals/total-table.ts';
 
 describe('the keys of a total by a label', () => {
   for (const [root, tenants, keys] of [

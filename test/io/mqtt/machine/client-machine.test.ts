@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { SeededRandom } from '../../../../src/base/random.js';
-import { ClientMachine } from '../../../../src/io/mqtt/machine/client/client-machine.js';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { ClientMachine } from '../../../../src/io/mqtt/machine/client/client-machine.ts';
 
 const encode = (packet: Packet): Buffer => generate(packet, { protocolVersion: 5 });
 const connack = encode({

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { matchesSegments, topicToSegments } from '../../../../src/base/topic.js';
-import { filterToPattern, findBusTopic, findMqttTopic } from '../../../../src/io/mqtt/machine/topic-map.js';
-import { FilterTree } from '../../../../src/io/mqtt/machine/filter-tree.js';
-import { matchesFilter, parseFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { matchesSegments, topicToSegments } from '../../../../src/base/topic.ts';
+import { filterToPattern, findBusTopic, findMqttTopic } from '../../../../src/io/mqtt/machine/topic-map.ts';
+import { FilterTree } from '../../../../src/io/mqtt/machine/filter-tree.ts';
+import { matchesFilter, parseFilter } from '../../../../src/io/mqtt/machine/topic-filter.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 const level = fc.constantFrom('a', 'b', '', '$x', 'a,b', '*', '%', 'ü', '{c}');
 const topics = fc

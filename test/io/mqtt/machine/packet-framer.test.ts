@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type FrameAction, PacketFramer } from '../../../../src/io/mqtt/machine/packet-framer.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { type FrameAction, PacketFramer } from '../../../../src/io/mqtt/machine/packet-framer.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 describe('a packet framer', () => {
   it('returns the same packets however the bytes are split', async () => {

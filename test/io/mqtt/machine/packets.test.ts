@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { generate, type IConnectPacket, type Packet, parser } from 'mqtt-packet';
-import { Message } from '../../../../src/io/mqtt/machine/message.js';
-import type { Properties } from '../../../../src/io/mqtt/machine/packets.js';
-import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.js';
-import { readPacket } from '../../../../src/io/mqtt/machine/read-packet.js';
-import { writeConnack, writeReason, writeSuback } from '../../../../src/io/mqtt/machine/write-packet.js';
-import { writePublish } from '../../../../src/io/mqtt/machine/write-publish.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { Message } from '../../../../src/io/mqtt/machine/message.ts';
+import type { Properties } from '../../../../src/io/mqtt/machine/packets.ts';
+import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.ts';
+import { readPacket } from '../../../../src/io/mqtt/machine/read-packet.ts';
+import { writeConnack, writeReason, writeSuback } from '../../../../src/io/mqtt/machine/write-packet.ts';
+import { writePublish } from '../../../../src/io/mqtt/machine/write-publish.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 const connect: IConnectPacket = {
   cmd: 'connect',

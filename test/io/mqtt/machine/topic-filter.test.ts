@@ -5,7 +5,7 @@ import {
   levelsCover,
   matchesFilter,
   widestFilters,
-} from '../../../../src/io/mqtt/machine/topic-filter.js';
+} from '../../../../src/io/mqtt/machine/topic-filter.ts';
 
 /** All texts of one to `most` of these levels. */
 function combine(levels: readonly string[], most: number): readonly string[] {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { Message } from '../../../../src/io/mqtt/machine/message.js';
-import { splitPublish, writePublish } from '../../../../src/io/mqtt/machine/write-publish.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+import { Message } from '../../../../src/io/mqtt/machine/message.ts';
+import { splitPublish, writePublish } from '../../../../src/io/mqtt/machine/write-publish.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 const long = new Uint8Array(20_000).map((_, at) => at);
 const plain = {

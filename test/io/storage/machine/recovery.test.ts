@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findLogEnd } from '../../../../src/io/storage/machine/recovery.js';
+import { findLogEnd } from '../../../../src/io/storage/machine/recovery.ts';
 
 describe('the end of a log whose records build on each other', () => {
   it('is truncated at a gap that extends beyond what was synced', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { array, assert as assertProperty, boolean, nat, property, tuple } from 'fast-check';
-import { textToBytes } from '../../../../src/base/text.js';
-import { hasRecords, RecordCursor, sliceRecords } from '../../../../src/io/storage/machine/record-cursor.js';
-import { RecordWriter } from '../../../../src/io/storage/machine/record-writer.js';
-import { removeRecords } from '../../../../src/io/storage/machine/remove-records.js';
-import type { RecordBatch } from '../../../../src/io/storage/log.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { hasRecords, RecordCursor, sliceRecords } from '../../../../src/io/storage/machine/record-cursor.ts';
+import { RecordWriter } from '../../../../src/io/storage/machine/record-writer.ts';
+import { removeRecords } from '../../../../src/io/storage/machine/remove-records.ts';
+import type { RecordBatch } from '../../../../src/io/storage/log.ts';
 
 const first = 1000;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { segmentStart } from '../../../../src/io/storage/machine/layout.js';
-import { SeekIndex } from '../../../../src/io/storage/machine/seek-index.js';
+import { segmentStart } from '../../../../src/io/storage/machine/layout.ts';
+import { SeekIndex } from '../../../../src/io/storage/machine/seek-index.ts';
 
 describe('the index of a segment', () => {
   it('keeps scans short in a small segment, and stays small in a full one', () => {

@@ -1,12 +1,12 @@
 import { crc32 } from 'node:zlib';
-import { textToBytes } from '../../../../src/base/text.js';
-import { readSegmentHeader } from '../../../../src/io/storage/machine/layout.js';
-import { PendingBatch } from '../../../../src/io/storage/machine/pending-batch.js';
-import { readBatch } from '../../../../src/io/storage/machine/read-batch.js';
-import { RecordCursor } from '../../../../src/io/storage/machine/record-cursor.js';
-import { newTarget } from '../../../../src/io/storage/machine/record-writer.js';
-import { SegmentWalk } from '../../../../src/io/storage/machine/segment-walk.js';
-import { WriterSegment } from '../../../../src/io/storage/machine/writer-segment.js';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { readSegmentHeader } from '../../../../src/io/storage/machine/layout.ts';
+import { PendingBatch } from '../../../../src/io/storage/machine/pending-batch.ts';
+import { readBatch } from '../../../../src/io/storage/machine/read-batch.ts';
+import { RecordCursor } from '../../../../src/io/storage/machine/record-cursor.ts';
+import { newTarget } from '../../../../src/io/storage/machine/record-writer.ts';
+import { SegmentWalk } from '../../../../src/io/storage/machine/segment-walk.ts';
+import { WriterSegment } from '../../../../src/io/storage/machine/writer-segment.ts';
 
 export const logId = '00112233445566778899aabbccddeeff';
 

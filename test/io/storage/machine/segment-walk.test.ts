@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { array, assert as assertProperty, nat, property, record as object, string, uint8Array } from 'fast-check';
-import { type BatchPlan, makeSegment, readSegment, type SegmentImage } from './segment-image.js';
+import { type BatchPlan, makeSegment, readSegment, type SegmentImage } from './segment-image.ts';
 
 const plans: readonly BatchPlan[] = [
   { values: ['a'], life: 3 },

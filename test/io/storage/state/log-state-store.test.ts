@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { DataDirectory } from '../../../../src/io/storage/data-directory.js';
-import { collectGarbage } from '../../../collect-garbage.js';
-import { openRealFolder } from '../real-folder.js';
+import type { DataDirectory } from '../../../../src/io/storage/data-directory.ts';
+import { collectGarbage } from '../../../collect-garbage.ts';
+import { openRealFolder } from '../real-folder.ts';
 
 describe('the tables of a state store', () => {
   const value = Uint8Array.of(1);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { StateTable } from '../../../../src/io/storage/state-store.js';
-import { SimFolder } from '../sim-folder.js';
+import type { StateTable } from '../../../../src/io/storage/state-store.ts';
+import { SimFolder } from '../sim-folder.ts';
 
 const blockBytes = 65_536;
 const filled = (length: number, byte: number): Uint8Array => new Uint8Array(length).fill(byte);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { chooseAvoided, type CpuComparison, Degradation } from '../../../../src/state/placement/machine/degradation.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { chooseAvoided, type CpuComparison, Degradation } from '../../../../src/state/placement/machine/degradation.ts';
 
 describe('the self-assessment of a node', () => {
   let own: Degradation;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { noHistory } from '../../../../src/state/placement/machine/history.js';
-import { endsPartial } from '../../../../src/state/placement/machine/partial-terms.js';
-import { PlacementNet } from './placement-net.js';
+import { must } from '../../../../src/base/assert.ts';
+import { noHistory } from '../../../../src/state/placement/machine/history.ts';
+import { endsPartial } from '../../../../src/state/placement/machine/partial-terms.ts';
+import { PlacementNet } from './placement-net.ts';
 
 describe('placement of keys', () => {
   it('assigns each slot one owner and one follower', () => {

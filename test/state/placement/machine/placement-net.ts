@@ -1,12 +1,12 @@
-import { after } from '../../../../src/base/clock.js';
-import { bytesToText, textToBytes } from '../../../../src/base/text.js';
-import type { Random } from '../../../../src/base/random.js';
-import { OwnerDirectory } from '../../../../src/state/placement/machine/owner-directory.js';
-import { PlacementMachine, tickMs } from '../../../../src/state/placement/machine/placement-machine.js';
-import type { SlotMessage } from '../../../../src/state/placement/machine/placement-messages.js';
-import type { PlacementEvent } from '../../../../src/state/placement/machine/role-context.js';
-import type { RoleMachine } from '../../../../src/state/placement/machine/role-machine.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { after } from '../../../../src/base/clock.ts';
+import { bytesToText, textToBytes } from '../../../../src/base/text.ts';
+import type { Random } from '../../../../src/base/random.ts';
+import { OwnerDirectory } from '../../../../src/state/placement/machine/owner-directory.ts';
+import { PlacementMachine, tickMs } from '../../../../src/state/placement/machine/placement-machine.ts';
+import type { SlotMessage } from '../../../../src/state/placement/machine/placement-messages.ts';
+import type { PlacementEvent } from '../../../../src/state/placement/machine/role-context.ts';
+import type { RoleMachine } from '../../../../src/state/placement/machine/role-machine.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** State machines on a simulated network, each with its own late view of the others. Values are lists of numbers, and merging joins the lists. */
 export class PlacementNet {

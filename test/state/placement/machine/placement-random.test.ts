@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { RandomSchedule } from './random-schedule.js';
+import { RandomSchedule } from './random-schedule.ts';
 
 describe('placement under faults', () => {
   it('loses no confirmed change and has one owner, whatever fails @slow', () => {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { ByteReader, ByteWriter } from '../../../../src/base/bytes.js';
-import type { Random } from '../../../../src/base/random.js';
-import { History } from '../../../../src/state/placement/machine/history.js';
-import type { SlotMessage } from '../../../../src/state/placement/machine/placement-messages.js';
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts';
+import type { Random } from '../../../../src/base/random.ts';
+import { History } from '../../../../src/state/placement/machine/history.ts';
+import type { SlotMessage } from '../../../../src/state/placement/machine/placement-messages.ts';
 import {
   placementWireVersion,
   readItem,
   writeRole,
   writeSlotMessage,
-} from '../../../../src/state/placement/machine/placement-wire.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+} from '../../../../src/state/placement/machine/placement-wire.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('placement messages', () => {
   it('round-trip; a truncated item yields only whole messages, and a corrupt one never throws', () => {

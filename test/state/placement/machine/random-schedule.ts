@@ -1,6 +1,6 @@
-import { after } from '../../../../src/base/clock.js';
-import { findRandom, type Random } from '../../../../src/base/random.js';
-import { type NetNode, PlacementNet } from './placement-net.js';
+import { after } from '../../../../src/base/clock.ts';
+import { findRandom, type Random } from '../../../../src/base/random.ts';
+import { type NetNode, PlacementNet } from './placement-net.ts';
 
 /**
  * Writes and reads while nodes are killed, paused, cut off, started and stopped, one fault at a time. It knows each confirmed change, and tells

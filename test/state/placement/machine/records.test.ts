@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { historyTermsMax, noHistory } from '../../../../src/state/placement/machine/history.js';
-import { RecordMemory } from '../../../../src/state/placement/machine/record-memory.js';
-import { RecordUnion } from '../../../../src/state/placement/machine/record-union.js';
-import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.js';
-import type { Term } from '../../../../src/state/placement/machine/term.js';
+import { historyTermsMax, noHistory } from '../../../../src/state/placement/machine/history.ts';
+import { RecordMemory } from '../../../../src/state/placement/machine/record-memory.ts';
+import { RecordUnion } from '../../../../src/state/placement/machine/record-union.ts';
+import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.ts';
+import type { Term } from '../../../../src/state/placement/machine/term.ts';
 
 const memory = new RecordMemory();
 

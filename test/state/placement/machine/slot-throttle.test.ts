@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { SlotThrottle } from '../../../../src/state/placement/machine/slot-throttle.js';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { SlotThrottle } from '../../../../src/state/placement/machine/slot-throttle.ts';
 
 /** Returns a function that ticks after a pause, with so many slots that wait, and returns how many of them begin. */
 function createTick(throttle: SlotThrottle): (pauseMs: number, waiting?: number) => number {

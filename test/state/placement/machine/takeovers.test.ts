@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { toMonotonicMs } from '../../../../src/base/clock.js';
-import { noHistory } from '../../../../src/state/placement/machine/history.js';
-import { OwnerDirectory } from '../../../../src/state/placement/machine/owner-directory.js';
-import { PlacementMachine } from '../../../../src/state/placement/machine/placement-machine.js';
-import { Ranking } from '../../../../src/state/placement/machine/ranking.js';
-import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.js';
-import type { LedgerEntry, StrictLedger } from '../../../../src/state/placement/machine/strict-ledger.js';
-import { Takeovers } from '../../../../src/state/placement/machine/takeovers.js';
+import { must } from '../../../../src/base/assert.ts';
+import { toMonotonicMs } from '../../../../src/base/clock.ts';
+import { noHistory } from '../../../../src/state/placement/machine/history.ts';
+import { OwnerDirectory } from '../../../../src/state/placement/machine/owner-directory.ts';
+import { PlacementMachine } from '../../../../src/state/placement/machine/placement-machine.ts';
+import { Ranking } from '../../../../src/state/placement/machine/ranking.ts';
+import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.ts';
+import type { LedgerEntry, StrictLedger } from '../../../../src/state/placement/machine/strict-ledger.ts';
+import { Takeovers } from '../../../../src/state/placement/machine/takeovers.ts';
 
 const now = toMonotonicMs(10_000);
 const ignore = (): void => undefined;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../../src/base/logger.js';
-import type { StateChange, StateStore } from '../../../../src/io/storage/state-store.js';
-import type { PlacementRole } from '../../../../src/state/placement/api.js';
-import { noHistory } from '../../../../src/state/placement/machine/history.js';
-import { RecordMemory } from '../../../../src/state/placement/machine/record-memory.js';
-import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.js';
-import type { SlotState } from '../../../../src/state/placement/machine/slot-state.js';
-import { RoleStore } from '../../../../src/state/placement/stored/role-store.js';
-import { atomicKeysMax } from '../../../../src/state/placement/stored/slot-tables.js';
-import { StoredFormat } from '../../../../src/state/placement/stored/stored-format.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import type { StateChange, StateStore } from '../../../../src/io/storage/state-store.ts';
+import type { PlacementRole } from '../../../../src/state/placement/api.ts';
+import { noHistory } from '../../../../src/state/placement/machine/history.ts';
+import { RecordMemory } from '../../../../src/state/placement/machine/record-memory.ts';
+import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.ts';
+import type { SlotState } from '../../../../src/state/placement/machine/slot-state.ts';
+import { RoleStore } from '../../../../src/state/placement/stored/role-store.ts';
+import { atomicKeysMax } from '../../../../src/state/placement/stored/slot-tables.ts';
+import { StoredFormat } from '../../../../src/state/placement/stored/stored-format.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('the store of a role', () => {
   it('stops comparing the keys of a large new replica, and still stores all of them', async () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../src/base/time/slices.js';
-import type { StateStore } from '../../../../src/io/storage/state-store.js';
-import { noHistory } from '../../../../src/state/placement/machine/history.js';
-import { RecordMemory } from '../../../../src/state/placement/machine/record-memory.js';
-import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.js';
-import { SlotTables, WritePlan } from '../../../../src/state/placement/stored/slot-tables.js';
-import { StoredFormat } from '../../../../src/state/placement/stored/stored-format.js';
+import { finishNow } from '../../../../src/base/time/slices.ts';
+import type { StateStore } from '../../../../src/io/storage/state-store.ts';
+import { noHistory } from '../../../../src/state/placement/machine/history.ts';
+import { RecordMemory } from '../../../../src/state/placement/machine/record-memory.ts';
+import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.ts';
+import { SlotTables, WritePlan } from '../../../../src/state/placement/stored/slot-tables.ts';
+import { StoredFormat } from '../../../../src/state/placement/stored/stored-format.ts';
 
 describe('the tables of a large slot', () => {
   for (const [length, side] of [

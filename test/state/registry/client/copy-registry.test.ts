@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Registry } from 'scalebus';
 import { MemoryRegistry, Simulator } from 'scalebus/testing';
-import { copyRegistry } from '../../../../src/state/registry/client/copy-registry.js';
+import { copyRegistry } from '../../../../src/state/registry/client/copy-registry.ts';
 
 describe('copying a registry', () => {
   function setUp() {

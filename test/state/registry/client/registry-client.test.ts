@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { ClusterError, type RegistryCommit, TokenFence } from '../../../../src/index.js';
-import { RegistryClient } from '../../../../src/state/registry/client/registry-client.js';
-import { MemoryRegistry, Simulator } from '../../../../src/testing/index.js';
-import { testClientOptions } from '../../../../src/testing/registry-test-client.js';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { ClusterError, type RegistryCommit, TokenFence } from '../../../../src/index.ts';
+import { RegistryClient } from '../../../../src/state/registry/client/registry-client.ts';
+import { MemoryRegistry, Simulator } from '../../../../src/testing/index.ts';
+import { testClientOptions } from '../../../../src/testing/registry-test-client.ts';
 
 describe('registry/client/registry-client', () => {
   let simulator: Simulator;

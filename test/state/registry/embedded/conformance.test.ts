@@ -1,5 +1,5 @@
-import { checkRegistry, type RegistryFault } from '../../../../src/testing/index.js';
-import { startVoters } from './voter-cluster.js';
+import { checkRegistry, type RegistryFault } from '../../../../src/testing/index.ts';
+import { startVoters } from './voter-cluster.ts';
 
 describe('registry/embedded', function embedded() {
   this.timeout(120_000);

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
-import { NodeClock } from '../../../../src/io/nodejs/node-clock.js';
-import { openDataDirectoryAt } from '../../../../src/io/nodejs/node-storage.js';
-import { commitRecord } from '../../../../src/state/registry/embedded/voter-records.js';
-import { type ClusterNode, createNode } from '../../../../src/index.js';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
+import { NodeClock } from '../../../../src/io/nodejs/node-clock.ts';
+import { openDataDirectoryAt } from '../../../../src/io/nodejs/node-storage.ts';
+import { commitRecord } from '../../../../src/state/registry/embedded/voter-records.ts';
+import { type ClusterNode, createNode } from '../../../../src/index.ts';
 
 describe('registry/embedded: files of format 1', function formats() {
   this.timeout(60_000);

@@ -1,9 +1,9 @@
 /** Bugs that other stores have shipped. Those of Raft itself are in test/state/registry/machine/raft/known-bugs.test.ts. */
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { TokenFence } from '../../../../src/index.js';
-import { SimFile } from '../../../../src/testing/sim-file.js';
-import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.js';
+import { must } from '../../../../src/base/assert.ts';
+import { TokenFence } from '../../../../src/index.ts';
+import { SimFile } from '../../../../src/testing/sim-file.ts';
+import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.ts';
 
 async function startLab(voters: number, seed = 1, snapshotBytes?: number) {
   const lab = new RegistryLab(seed, voters, snapshotBytes);

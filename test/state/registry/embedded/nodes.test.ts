@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../src/base/errors.js';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { findOpening } from '../../../../src/host/readiness.js';
+import { readField } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { findOpening } from '../../../../src/host/readiness.ts';
 import {
   ClusterError,
   type ClusterNode,
@@ -10,10 +10,10 @@ import {
   type NodeOptions,
   ProcessMetrics,
   type RegistryEvent,
-} from '../../../../src/index.js';
-import { fetchStatus, awaitStatus } from '../../../../src/state/registry/embedded/fetch-status.js';
-import { SimCluster } from '../../../../src/testing/index.js';
-import { startVoters } from './voter-cluster.js';
+} from '../../../../src/index.ts';
+import { fetchStatus, awaitStatus } from '../../../../src/state/registry/embedded/fetch-status.ts';
+import { SimCluster } from '../../../../src/testing/index.ts';
+import { startVoters } from './voter-cluster.ts';
 
 function waitUntilLost({ registry }: ClusterNode): Promise<void> {
   return new Promise((resolve) => void registry.state$.subscribe((state) => state === 'lost' && resolve()));

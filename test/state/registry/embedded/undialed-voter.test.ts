@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { findVoterWarnings } from '../../../../src/state/registry/embedded/voter-warnings.js';
-import { invokeOnNode } from '../../../../src/host/operations-service/operations-contract.js';
-import { readinessOf } from '../../../../src/host/readiness.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { findVoterWarnings } from '../../../../src/state/registry/embedded/voter-warnings.ts';
+import { invokeOnNode } from '../../../../src/host/operations-service/operations-contract.ts';
+import { readinessOf } from '../../../../src/host/readiness.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);

@@ -1,8 +1,8 @@
-import { silentLogger } from '../../../../src/base/logger.js';
-import type { NodeOptions } from '../../../../src/index.js';
-import { VoterLinks } from '../../../../src/node/connect-registry.js';
-import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
-import { seededSecrets, SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import type { NodeOptions } from '../../../../src/index.ts';
+import { VoterLinks } from '../../../../src/node/connect-registry.ts';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
+import { seededSecrets, SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 export interface VoterCluster {
   readonly cluster: SimCluster;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { findOpening } from '../../../../src/host/readiness.js';
-import type { Connections } from '../../../../src/io/transport/connections.js';
-import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.js';
-import { SimCluster } from '../../../../src/testing/index.js';
-import { createGuest, startVoters } from './voter-cluster.js';
+import { must } from '../../../../src/base/assert.ts';
+import { findOpening } from '../../../../src/host/readiness.ts';
+import type { Connections } from '../../../../src/io/transport/connections.ts';
+import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.ts';
+import { SimCluster } from '../../../../src/testing/index.ts';
+import { createGuest, startVoters } from './voter-cluster.ts';
 
 const hostName = (name: string): string => `${name}.example:7700`;
 

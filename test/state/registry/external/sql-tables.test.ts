@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { loadPostgresql, type SqlQuery } from '../../../../src/state/registry/external/sql/dialects.js';
-import { SqlTables } from '../../../../src/state/registry/external/sql/sql-tables.js';
+import { loadPostgresql, type SqlQuery } from '../../../../src/state/registry/external/sql/dialects.ts';
+import { SqlTables } from '../../../../src/state/registry/external/sql/sql-tables.ts';
 
 describe('the tables of an SQL registry', () => {
   const filled: SqlQuery = () => Promise.resolve({ rows: [[1]], count: 1 });

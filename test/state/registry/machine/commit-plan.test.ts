@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { planCommits } from '../../../../src/state/registry/machine/commit-plan.js';
-import { KeyStore } from '../../../../src/state/registry/machine/key-store.js';
-import { findParent } from '../../../../src/state/registry/machine/key-tree.js';
-import { pathsUpFrom, ZnodeMirror } from '../../../../src/state/registry/external/zookeeper/znode-mirror.js';
-import { readHistory } from '../../../../src/state/registry/external/zookeeper/znode-records.js';
+import { planCommits } from '../../../../src/state/registry/machine/commit-plan.ts';
+import { KeyStore } from '../../../../src/state/registry/machine/key-store.ts';
+import { findParent } from '../../../../src/state/registry/machine/key-tree.ts';
+import { pathsUpFrom, ZnodeMirror } from '../../../../src/state/registry/external/zookeeper/znode-mirror.ts';
+import { readHistory } from '../../../../src/state/registry/external/zookeeper/znode-records.ts';
 
 const paths = fc.constantFrom('/a', '/a/b', '/a/b/c', '/a-b', '/d/e');
 const write = fc.oneof(

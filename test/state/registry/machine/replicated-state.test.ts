@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteWriter } from '../../../../src/base/bytes.js';
+import { ByteWriter } from '../../../../src/base/bytes.ts';
 import {
   type VoterResponse,
   decodeResponses,
   writeResponse,
-} from '../../../../src/state/registry/machine/responses.js';
-import { isWithin } from '../../../../src/state/registry/machine/key-tree.js';
-import { type Outcome, ReplicatedState, stateLimits } from '../../../../src/state/registry/machine/replicated-state.js';
+} from '../../../../src/state/registry/machine/responses.ts';
+import { isWithin } from '../../../../src/state/registry/machine/key-tree.ts';
+import { type Outcome, ReplicatedState, stateLimits } from '../../../../src/state/registry/machine/replicated-state.ts';
 import {
   type Command,
   type CommandOrigin,
   decodeCommands,
   decodeQueries,
   encodeCommands,
-} from '../../../../src/state/registry/machine/requests.js';
-import type { RegistryWrite } from '../../../../src/state/registry/api/registry-backend.js';
+} from '../../../../src/state/registry/machine/requests.ts';
+import type { RegistryWrite } from '../../../../src/state/registry/api/registry-backend.ts';
 
 const seeded = { seed: 1, numRuns: 300 };
 const origin = { client: 'a', lowestId: 0, sinceIndex: 0 };

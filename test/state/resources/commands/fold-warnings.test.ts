@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import type { Concern } from '../../../../src/host/node-health.js';
-import type { Reachability } from '../../../../src/state/registry/embedded/voter-peers.js';
-import { findVoterWarnings } from '../../../../src/state/registry/embedded/voter-warnings.js';
-import type { NodeReport } from '../../../../src/state/resources/api.js';
-import { showReports } from '../../../../src/state/resources/commands/show-commit.js';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
-import { nodes, startBrokers } from '../../../features/broker/cluster-fixture.js';
-import { StarvedPlant } from '../../../node/overload/starved-plant.js';
-import { fillDisk } from '../../../testing/fill-disk.js';
+import type { Concern } from '../../../../src/host/node-health.ts';
+import type { Reachability } from '../../../../src/state/registry/embedded/voter-peers.ts';
+import { findVoterWarnings } from '../../../../src/state/registry/embedded/voter-warnings.ts';
+import type { NodeReport } from '../../../../src/state/resources/api.ts';
+import { showReports } from '../../../../src/state/resources/commands/show-commit.ts';
+import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { nodes, startBrokers } from '../../../features/broker/cluster-fixture.ts';
+import { StarvedPlant } from '../../../node/overload/starved-plant.ts';
+import { fillDisk } from '../../../testing/fill-disk.ts';
 
 /** Returns the text of `status`, and checks that its JSON output is the unchanged reports. */
 function show(reports: readonly NodeReport[]): string {

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
-import { must } from '../../../../src/base/assert.js';
-import { type Logger, silentLogger } from '../../../../src/base/logger.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { filesRef } from '../../../../src/features/files/files-ref.js';
-import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import type { ClusterNode } from '../../../../src/node/cluster-node.js';
-import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { resourceContract } from '../../../../src/state/resources/operations.js';
-import type { TenantReport } from '../../../../src/state/resources/tenants/tenant-wires.js';
-import { allRights, key, publish, startBrokers, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { type Logger, silentLogger } from '../../../../src/base/logger.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { filesRef } from '../../../../src/features/files/files-ref.ts';
+import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
+import { resourceContract } from '../../../../src/state/resources/operations.ts';
+import type { TenantReport } from '../../../../src/state/resources/tenants/tenant-wires.ts';
+import { allRights, key, publish, startBrokers, subscribe, TenantSite } from '../../../cluster/access/tenant-site.ts';
 
 const nodes = ['a', 'b', 'c'];
 const stored = { clean: false, properties: { sessionExpiryInterval: 86_400 } };

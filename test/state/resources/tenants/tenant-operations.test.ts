@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { toWallMs } from '../../../../src/base/clock.js';
-import { readField } from '../../../../src/base/errors.js';
-import { makeCommandLine } from '../../../cli/cli-fixture.js';
-import { typeCommand } from '../../../cli/sim-command.js';
-import { publish, TenantSite } from '../../../cluster/access/tenant-site.js';
-import { readNamedBlock } from '../../../docs/snippets.js';
+import { toWallMs } from '../../../../src/base/clock.ts';
+import { readField } from '../../../../src/base/errors.ts';
+import { makeCommandLine } from '../../../cli/cli-fixture.ts';
+import { typeCommand } from '../../../cli/sim-command.ts';
+import { publish, TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { readNamedBlock } from '../../../docs/snippets.ts';
 
 describe('the command tenant remove', () => {
   it('confirms only with --yes, and waits only with --wait', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { tenantParts } from '../../../../src/host/tenant-part.js';
-import { features } from '../../../../src/node/features.js';
+import { tenantParts } from '../../../../src/host/tenant-part.ts';
+import { features } from '../../../../src/node/features.ts';
 
 /** The features without a `tenant-part.ts`, and why the removal of a tenant needs none. */
 const withoutPart: Readonly<Record<string, string>> = {

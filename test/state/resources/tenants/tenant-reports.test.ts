@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { toWallMs } from '../../../../src/base/clock.js';
-import { textToBytes } from '../../../../src/base/text.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { usageOf } from '../../../../src/host/node-usage.js';
-import type { AuditReport, QuotaReport, UsageReport } from '../../../../src/state/resources/tenants/tenant-wires.js';
-import { createRow, toDay, type UsageRow } from '../../../../src/state/resources/tenants/usage-days.js';
-import { ledgerOf } from '../../../../src/state/resources/tenants/usage-ledger.js';
-import { makeCommandLine } from '../../../cli/cli-fixture.js';
-import { key, publish, startBrokers, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
+import { must } from '../../../../src/base/assert.ts';
+import { toWallMs } from '../../../../src/base/clock.ts';
+import { textToBytes } from '../../../../src/base/text.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { usageOf } from '../../../../src/host/node-usage.ts';
+import type { AuditReport, QuotaReport, UsageReport } from '../../../../src/state/resources/tenants/tenant-wires.ts';
+import { createRow, toDay, type UsageRow } from '../../../../src/state/resources/tenants/usage-days.ts';
+import { ledgerOf } from '../../../../src/state/resources/tenants/usage-ledger.ts';
+import { makeCommandLine } from '../../../cli/cli-fixture.ts';
+import { key, publish, startBrokers, subscribe, TenantSite } from '../../../cluster/access/tenant-site.ts';
 
 const [acme, dayMs] = ['admin@acme', 86_400_000];
 let site: TenantSite;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { WebSocket } from 'ws';
-import { type ClusterNode, createConsole, createNode } from '../../../../src/index.js';
-import { resourceContract } from '../../../../src/state/resources/operations.js';
-import { allRights, key } from '../../../cluster/access/tenant-site.js';
+import { type ClusterNode, createConsole, createNode } from '../../../../src/index.ts';
+import { resourceContract } from '../../../../src/state/resources/operations.ts';
+import { allRights, key } from '../../../cluster/access/tenant-site.ts';
 
 describe('the WebSocket clients of a suspended tenant', () => {
   let node: ClusterNode;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../../../../src/base/logger.js';
-import { NodeHealth } from '../../../../src/host/node-health.js';
-import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
-import { IndexCapacity } from '../../../../src/state/streams/capacity/index-capacity.js';
-import { IndexTable } from '../../../../src/state/streams/capacity/index-table.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { silentLogger } from '../../../../src/base/logger.ts';
+import { NodeHealth } from '../../../../src/host/node-health.ts';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
+import { IndexCapacity } from '../../../../src/state/streams/capacity/index-capacity.ts';
+import { IndexTable } from '../../../../src/state/streams/capacity/index-table.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** One percent of the heap has capacity for 40 entries. */
 const percentBytes = 6000;

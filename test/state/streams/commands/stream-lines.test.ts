@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { streamToLine } from '../../../../src/state/streams/commands/stream-lines.js';
+import { streamToLine } from '../../../../src/state/streams/commands/stream-lines.ts';
 
 describe('the line of a stream', () => {
   for (const [copies, copyNodes, expected] of [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import type { EventStream, StreamEvent } from '../../../../src/state/streams/api.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import type { EventStream, StreamEvent } from '../../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 let cluster: SimCluster;
 /** At its leader. */

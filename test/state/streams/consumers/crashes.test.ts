@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { firstValueFrom, from } from 'rxjs';
-import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { healthOf } from '../../../../src/host/node-health.js';
-import type { NodeOptions } from '../../../../src/index.js';
-import type { EventStream } from '../../../../src/state/streams/api.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import type { NodeOptions } from '../../../../src/index.ts';
+import type { EventStream } from '../../../../src/state/streams/api.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const data = { data: 'data' };
 const names = ['a', 'b', 'c'];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import type { NodeOptions } from '../../../../src/index.js';
-import type { EventStream } from '../../../../src/state/streams/api.js';
-import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import type { NodeOptions } from '../../../../src/index.ts';
+import type { EventStream } from '../../../../src/state/streams/api.ts';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const data = { data: 'data' };
 const servers = ['a', 'b', 'c'];

@@ -4,7 +4,7 @@ import {
   type ConsumerEffects,
   ConsumerMachine,
   type ConsumerRules,
-} from '../../../../src/state/streams/machine/consumer-machine.js';
+} from '../../../../src/state/streams/machine/consumer-machine.ts';
 
 const rules: ConsumerRules = { ackWaitMs: 1000, retryMs: 10, retryMaxMs: 100, attemptsMax: 3, inFlightMax: 4 };
 

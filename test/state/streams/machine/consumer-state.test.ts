@@ -6,7 +6,7 @@ import {
   notesToBytes,
   reasonsToBytes,
   withReasons,
-} from '../../../../src/state/streams/machine/consumer-state.js';
+} from '../../../../src/state/streams/machine/consumer-state.ts';
 
 describe('the stored state of a consumer', () => {
   const open = [{ sequence: 5, attempt: 2 }];

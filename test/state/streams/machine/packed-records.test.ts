@@ -4,9 +4,9 @@ import {
   findPackedRecords,
   type NewRecord,
   packRecords,
-} from '../../../../src/state/streams/machine/packed-records.js';
-import { readRecordHead } from '../../../../src/state/streams/machine/record-head.js';
-import { fuzzRuns, mutated } from '../../../fuzz-runs.js';
+} from '../../../../src/state/streams/machine/packed-records.ts';
+import { readRecordHead } from '../../../../src/state/streams/machine/record-head.ts';
+import { fuzzRuns, mutated } from '../../../fuzz-runs.ts';
 
 const text = fc.string({ unit: 'grapheme', maxLength: 10 });
 const option = fc.option(text, { nil: undefined });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { pickRandom, SeededRandom } from '../../../../src/base/random.js';
-import { findPartitionMove } from '../../../../src/state/streams/machine/partition-moves.js';
+import { must } from '../../../../src/base/assert.ts';
+import { pickRandom, SeededRandom } from '../../../../src/base/random.ts';
+import { findPartitionMove } from '../../../../src/state/streams/machine/partition-moves.ts';
 
 /** The first letter of a node is its zone. */
 const zoneOf = (node: string): string => node.charAt(0);

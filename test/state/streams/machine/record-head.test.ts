@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ByteWriter } from '../../../../src/base/bytes.js';
+import { ByteWriter } from '../../../../src/base/bytes.ts';
 import {
   readRecordHead,
   type RecordHead,
   RecordHeadReader,
   writeRecordHead,
-} from '../../../../src/state/streams/machine/record-head.js';
-import { fuzzRuns } from '../../../fuzz-runs.js';
+} from '../../../../src/state/streams/machine/record-head.ts';
+import { fuzzRuns } from '../../../fuzz-runs.ts';
 
 const text = fc.string({ unit: 'grapheme', maxLength: 20 });
 const option = fc.option(text, { nil: undefined });

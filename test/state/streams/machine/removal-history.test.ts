@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { hasUnseenRecords, termsToHistory, toNextId } from '../../../../src/state/streams/machine/removal-history.js';
-import type { Term } from '../../../../src/state/streams/machine/term-history.js';
+import { hasUnseenRecords, termsToHistory, toNextId } from '../../../../src/state/streams/machine/removal-history.ts';
+import type { Term } from '../../../../src/state/streams/machine/term-history.ts';
 
 function term(number: number, first: number, leader: string, copy?: string): Term {
   return { id: `${leader}${number}`.padEnd(32, '-'), number, first, home: leader, ...(copy !== undefined && { copy }) };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SequenceRuns } from '../../../../src/state/streams/machine/sequence-runs.js';
+import { SequenceRuns } from '../../../../src/state/streams/machine/sequence-runs.ts';
 
 describe('runs of sequences', () => {
   it('have the same sequences as a set, for any three ranges', () => {

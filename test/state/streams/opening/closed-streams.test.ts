@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../../src/host/node-health.js';
-import { healthyDisk } from '../../../../src/testing/sim-disk.js';
-import type { StreamDefinition } from '../../../../src/state/streams/api.js';
-import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { healthOf } from '../../../../src/host/node-health.ts';
+import { healthyDisk } from '../../../../src/testing/sim-disk.ts';
+import type { StreamDefinition } from '../../../../src/state/streams/api.ts';
+import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 const noFiles = { lacksOpenFiles: true };
 const full = { totalBytes: 0 };

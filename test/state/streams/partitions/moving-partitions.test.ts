@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.js';
-import { findTopicPartition, listPartitions } from '../../../../src/base/partition.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
-import type { StreamEvent } from '../../../../src/state/streams/api.js';
-import { streams } from '../../../../src/state/streams/feature.js';
-import { ReplicaCluster } from '../replica-cluster.js';
+import { must } from '../../../../src/base/assert.ts';
+import { findTopicPartition, listPartitions } from '../../../../src/base/partition.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import type { StreamEvent } from '../../../../src/state/streams/api.ts';
+import { streams } from '../../../../src/state/streams/feature.ts';
+import { ReplicaCluster } from '../replica-cluster.ts';
 
 const three = ['a', 'b', 'c'];
 const six = [...three, 'd', 'e', 'f'];

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
-import { defineEvent } from '../../../../src/cluster/bus/define-event.js';
-import { must } from '../../../../src/base/assert.js';
-import { findKeyPartition } from '../../../../src/base/partition.js';
-import { sleep } from '../../../../src/base/time/waiting.js';
-import { hostOf } from '../../../../src/host/host-of.js';
-import { partitionsCapability } from '../../../../src/host/member-traits.js';
-import type { EventStream, Streams, StreamSettings } from '../../../../src/state/streams/api.js';
-import { streamToLines } from '../../../../src/state/streams/commands/stream-lines.js';
-import { streams } from '../../../../src/state/streams/feature.js';
-import type { NodeStreams } from '../../../../src/state/streams/node-streams.js';
-import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { ReplicaCluster } from '../replica-cluster.js';
+import { defineEvent } from '../../../../src/cluster/bus/define-event.ts';
+import { must } from '../../../../src/base/assert.ts';
+import { findKeyPartition } from '../../../../src/base/partition.ts';
+import { sleep } from '../../../../src/base/time/waiting.ts';
+import { hostOf } from '../../../../src/host/host-of.ts';
+import { partitionsCapability } from '../../../../src/host/member-traits.ts';
+import type { EventStream, Streams, StreamSettings } from '../../../../src/state/streams/api.ts';
+import { streamToLines } from '../../../../src/state/streams/commands/stream-lines.ts';
+import { streams } from '../../../../src/state/streams/feature.ts';
+import type { NodeStreams } from '../../../../src/state/streams/node-streams.ts';
+import { TenantSite } from '../../../cluster/access/tenant-site.ts';
+import { ReplicaCluster } from '../replica-cluster.ts';
 
 const three = ['a', 'b', 'c'];
 const keys = Array.from({ length: 12 }, (_, at) => `key ${at}`);

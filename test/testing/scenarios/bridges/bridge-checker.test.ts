@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { Arrival } from '../../../../src/testing/scenarios/bridges/sim-target.js';
-import { addsUp, findArrivalViolations } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import type { Arrival } from '../../../../src/testing/scenarios/bridges/sim-target.ts';
+import { addsUp, findArrivalViolations } from '../../../../src/testing/scenarios/bridges/bridge-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/bridges/bridge-checker', () => {
   itAccepts('each message in order, also with a repetition', () =>

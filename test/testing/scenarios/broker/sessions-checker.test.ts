@@ -5,8 +5,8 @@ import {
   findRetainedViolations,
   findWillViolations,
   type SentMessage,
-} from '../../../../src/testing/scenarios/broker/sessions-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+} from '../../../../src/testing/scenarios/broker/sessions-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/broker/sessions-checker', () => {
   const sent: SentMessage[] = [

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { connect, startBrokers } from '../../../features/broker/cluster-fixture.js';
+import { connect, startBrokers } from '../../../features/broker/cluster-fixture.ts';
 
 describe('a simulated MQTT client', () => {
   it('keeps the order of its messages when it publishes while it waits for its CONNACK', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { BusChecker, type CheckedSubscription } from '../../../../src/testing/scenarios/bus/bus-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { BusChecker, type CheckedSubscription } from '../../../../src/testing/scenarios/bus/bus-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const home = 'a@1';
 const receipt = { local: 0, nodes: 1, groups: 0, dropped: 0 };

@@ -1,6 +1,6 @@
-import type { BusEvent } from '../../../../src/cluster/bus/api.js';
-import { type CheckedMember, GroupChecker } from '../../../../src/testing/scenarios/bus/group-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import type { BusEvent } from '../../../../src/cluster/bus/api.ts';
+import { type CheckedMember, GroupChecker } from '../../../../src/testing/scenarios/bus/group-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const linkDown = { linked: false, inFlight: 1 };
 const linkIdle = { linked: true, inFlight: 0 };

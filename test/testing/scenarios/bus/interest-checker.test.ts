@@ -1,5 +1,5 @@
-import { findInterestErrors } from '../../../../src/testing/scenarios/bus/interest-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { findInterestErrors } from '../../../../src/testing/scenarios/bus/interest-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/bus/interest-checker', () => {
   itAccepts('a node that knows who wants a topic', () => judge('b'));

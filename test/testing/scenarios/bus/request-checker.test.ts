@@ -1,6 +1,6 @@
-import { RequestChecker } from '../../../../src/testing/scenarios/bus/request-checker.js';
-import { ClusterError } from '../../../../src/base/errors.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { RequestChecker } from '../../../../src/testing/scenarios/bus/request-checker.ts';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/bus/request-checker', () => {
   itAccepts('an answer, a timeout, and nothing that stays open', () =>

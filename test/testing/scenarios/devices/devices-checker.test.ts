@@ -1,12 +1,12 @@
-import type { DeviceStatus } from '../../../../src/features/devices/api.js';
+import type { DeviceStatus } from '../../../../src/features/devices/api.ts';
 import {
   type ObservedCommand,
   findCommandError,
   findFlickerErrors,
   findRecordErrors,
   findWatchErrors,
-} from '../../../../src/testing/scenarios/devices/devices-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+} from '../../../../src/testing/scenarios/devices/devices-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/devices/devices-checker', () => {
   const [here, there] = [

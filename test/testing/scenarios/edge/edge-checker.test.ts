@@ -1,6 +1,6 @@
-import { EdgeChecker } from '../../../../src/testing/scenarios/edge/edge-checker.js';
-import type { StreamEvent } from '../../../../src/state/streams/api.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { EdgeChecker } from '../../../../src/testing/scenarios/edge/edge-checker.ts';
+import type { StreamEvent } from '../../../../src/state/streams/api.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/edge/edge-checker', () => {
   itAccepts('all records', () => judge(0, 1, 2));

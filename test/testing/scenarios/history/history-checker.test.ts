@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findHistoryErrors, type SeenHistory } from '../../../../src/testing/scenarios/history/history-checker.js';
-import { historyScenario } from '../../../../src/testing/scenarios/history/history-scenario.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { findHistoryErrors, type SeenHistory } from '../../../../src/testing/scenarios/history/history-checker.ts';
+import { historyScenario } from '../../../../src/testing/scenarios/history/history-scenario.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const sent = [
   { device: 'a/1', timeMs: 1, n: 10, isAcknowledged: true },

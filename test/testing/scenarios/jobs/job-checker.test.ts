@@ -1,5 +1,5 @@
-import { JobChecker } from '../../../../src/testing/scenarios/jobs/job-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { JobChecker } from '../../../../src/testing/scenarios/jobs/job-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/jobs/job-checker', () => {
   const first = { id: 'x', attempt: 1, token: 5, isHeld: false };

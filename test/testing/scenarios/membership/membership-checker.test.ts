@@ -1,7 +1,7 @@
-import type { Member, MemberEvent } from '../../../../src/cluster/membership/api.js';
-import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched-membership.js';
-import { MembershipChecker } from '../../../../src/testing/scenarios/membership/membership-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import type { Member, MemberEvent } from '../../../../src/cluster/membership/api.ts';
+import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched-membership.ts';
+import { MembershipChecker } from '../../../../src/testing/scenarios/membership/membership-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 /** What the node `a` is told of `b`, how it lists `b` in the end, and what it then says of itself. */
 interface History {

@@ -3,8 +3,8 @@ import {
   findInstanceErrors,
   findViewErrors,
   type NodeView,
-} from '../../../../src/testing/scenarios/node/node-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+} from '../../../../src/testing/scenarios/node/node-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/node/node-checker', () => {
   const names = ['a', 'b'];

@@ -1,5 +1,5 @@
-import { PlacementChecker } from '../../../../src/testing/scenarios/placement/placement-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { PlacementChecker } from '../../../../src/testing/scenarios/placement/placement-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/placement/placement-checker', () => {
   itAccepts('a record that grows, one owner, and growing tokens', () =>

@@ -1,6 +1,6 @@
-import type { RaftEntry } from '../../../../src/state/registry/machine/raft/raft-entry.js';
-import { RaftChecker } from '../../../../src/testing/scenarios/registry/raft-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import type { RaftEntry } from '../../../../src/state/registry/machine/raft/raft-entry.ts';
+import { RaftChecker } from '../../../../src/testing/scenarios/registry/raft-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/registry/raft-checker', () => {
   const whole = { start: 0, termAt: (): number => 1 };

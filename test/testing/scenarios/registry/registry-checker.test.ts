@@ -1,5 +1,5 @@
-import { RegistryChecker } from '../../../../src/testing/scenarios/registry/registry-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { RegistryChecker } from '../../../../src/testing/scenarios/registry/registry-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/registry/registry-checker', () => {
   itAccepts('a read of the last write, and locks that follow each other', () =>

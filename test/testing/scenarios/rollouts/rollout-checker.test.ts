@@ -1,6 +1,6 @@
-import type { RolloutDeviceState } from '../../../../src/features/rollouts/api.js';
-import { type DeviceOutcome, RolloutChecker } from '../../../../src/testing/scenarios/rollouts/rollout-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import type { RolloutDeviceState } from '../../../../src/features/rollouts/api.ts';
+import { type DeviceOutcome, RolloutChecker } from '../../../../src/testing/scenarios/rollouts/rollout-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/rollouts/rollout-checker', () => {
   itAccepts('a repeated order, and new ones after an end and a deadline', () =>

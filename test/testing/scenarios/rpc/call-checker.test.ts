@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../../src/base/errors.js';
-import { CallChecker } from '../../../../src/testing/scenarios/rpc/call-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { ClusterError } from '../../../../src/base/errors.ts';
+import { CallChecker } from '../../../../src/testing/scenarios/rpc/call-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/rpc/call-checker', () => {
   const idle = { name: 'a', made: 0, served: 0 };

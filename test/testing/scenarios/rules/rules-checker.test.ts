@@ -5,15 +5,15 @@ import type {
   RuleHistory,
   SentEvent,
   ProcessedEvent,
-} from '../../../../src/testing/scenarios/rules/rule-history.js';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+} from '../../../../src/testing/scenarios/rules/rule-history.ts';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 import {
   findFinalStateErrors,
   findRuleErrors,
   type RuleFinalState,
-} from '../../../../src/testing/scenarios/rules/rules-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+} from '../../../../src/testing/scenarios/rules/rules-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const keyed = 'from: /in/{device}\neach: device\n';
 /** Each output shows the state: the event, and the one before it. */

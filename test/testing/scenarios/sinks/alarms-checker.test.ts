@@ -1,5 +1,5 @@
-import { findAlarmErrors } from '../../../../src/testing/scenarios/sinks/alarms-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { findAlarmErrors } from '../../../../src/testing/scenarios/sinks/alarms-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 function judge(changeCount: number, openCount = 0): () => string[] {
   const changes = ['other', ...Array.from({ length: changeCount }, () => 'd')];

@@ -1,5 +1,5 @@
-import { findNewestErrors } from '../../../../src/testing/scenarios/sinks/newest-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { findNewestErrors } from '../../../../src/testing/scenarios/sinks/newest-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 function judge(newest: number, latest: unknown, hasAlarm: boolean): () => string[] {
   return () => findNewestErrors([{ name: 'b', newest, latest, hasAlarm }]);

@@ -1,5 +1,5 @@
-import { findReportErrors, type SinkContents } from '../../../../src/testing/scenarios/sinks/reports-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { findReportErrors, type SinkContents } from '../../../../src/testing/scenarios/sinks/reports-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/sinks/reports-checker', () => {
   const sent = [

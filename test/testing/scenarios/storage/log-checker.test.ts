@@ -2,8 +2,8 @@ import {
   type RelaxedGuarantees,
   LogChecker,
   type LogScan,
-} from '../../../../src/testing/scenarios/storage/log-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+} from '../../../../src/testing/scenarios/storage/log-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/storage/log-checker', () => {
   itAccepts('all records', () =>

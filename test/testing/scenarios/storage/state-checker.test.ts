@@ -1,5 +1,5 @@
-import { type CheckedStore, StateChecker } from '../../../../src/testing/scenarios/storage/state-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { type CheckedStore, StateChecker } from '../../../../src/testing/scenarios/storage/state-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/storage/state-checker', () => {
   itAccepts('the state after all batches', () => judge((checker) => checker.opened(store({ b: 2, c: 3, d: 3 }))));

@@ -1,6 +1,6 @@
-import type { StreamEvent } from '../../../../src/state/streams/api.js';
-import { ReplicationChecker } from '../../../../src/testing/scenarios/streams/replication-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import type { StreamEvent } from '../../../../src/state/streams/api.ts';
+import { ReplicationChecker } from '../../../../src/testing/scenarios/streams/replication-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/streams/replication-checker', () => {
   const [first, second] = [record(1, 0), record(2, 1)];

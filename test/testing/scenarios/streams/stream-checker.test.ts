@@ -1,5 +1,5 @@
-import { StreamChecker } from '../../../../src/testing/scenarios/streams/stream-checker.js';
-import { itAccepts, itRefuses } from '../../checker-cases.js';
+import { StreamChecker } from '../../../../src/testing/scenarios/streams/stream-checker.ts';
+import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/streams/stream-checker', () => {
   itAccepts('all records', () => judge([0, 1], [0, 1, 1]));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { HistoryEntry } from '../../../../src/features/history/api.js';
-import { entriesToEpisodes } from '../../../../web/views/alarms/alarm-episodes.js';
+import type { HistoryEntry } from '../../../../src/features/history/api.ts';
+import { entriesToEpisodes } from '../../../../web/views/alarms/alarm-episodes.ts';
 
 function entry(timeMs: number, change: string, more: object = {}): HistoryEntry {
   const value = { key: 'b1', change, severity: 'minor', raisedMs: 1, value: timeMs, ...more };

@@ -6,8 +6,8 @@ import {
   type Listener,
   quoteWord,
   toConnectLine,
-} from '../../../../web/views/devices/connect-line.js';
-import { skipBecause } from '../../../servers/needs.js';
+} from '../../../../web/views/devices/connect-line.ts';
+import { skipBecause } from '../../../servers/needs.ts';
 
 const open: Listener = {
   scheme: 'mqtt',

@@ -4,7 +4,7 @@ import {
   findChanges,
   readSetting,
   settingsToPairs,
-} from '../../../../web/views/devices/entry-changes.js';
+} from '../../../../web/views/devices/entry-changes.ts';
 
 describe('the device editor', () => {
   it('sends only changes, and sends an empty string to remove a value', () => {

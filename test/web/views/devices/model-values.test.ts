@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ValueModel } from '../../../../src/features/devices/api/product.js';
-import { ValueCheck } from '../../../../src/features/devices/models/value-check.js';
-import { readModelField, sampleOf, sampleReport, valueWithUnit } from '../../../../web/views/devices/model-values.js';
+import type { ValueModel } from '../../../../src/features/devices/api/product.ts';
+import { ValueCheck } from '../../../../src/features/devices/models/value-check.ts';
+import { readModelField, sampleOf, sampleReport, valueWithUnit } from '../../../../web/views/devices/model-values.ts';
 
 describe('the values of a model in the console', () => {
   it('have samples that the model accepts', () => {

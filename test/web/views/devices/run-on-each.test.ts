@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { failuresInRowMax, runOnEach } from '../../../../web/views/devices/run-on-each.js';
+import { failuresInRowMax, runOnEach } from '../../../../web/views/devices/run-on-each.ts';
 
 describe('a bulk operation on devices', () => {
   const items = Array.from({ length: 500 }, (_, index) => index);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { gapsToNotes } from '../../../../src/features/history/embedded/machine/gap-notes.js';
+import { gapsToNotes } from '../../../../src/features/history/embedded/machine/gap-notes.ts';
 import {
   alarmsToMarks,
   joinAlarms,
   listAlarmedProperties,
   putFirst,
   splitNotes,
-} from '../../../../web/views/history/chart-marks.js';
+} from '../../../../web/views/history/chart-marks.ts';
 
 describe('the marks in a chart', () => {
   it('include the gaps that the history reports in its notes', () => {

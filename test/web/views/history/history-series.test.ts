@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { ProductModel } from '../../../../src/features/devices/api/product.js';
-import { flattenReadings } from '../../../../src/features/history/intake/flatten-readings.js';
-import { reportToPoint, seriesToCsv } from '../../../../web/views/history/history-csv.js';
+import type { ProductModel } from '../../../../src/features/devices/api/product.ts';
+import { flattenReadings } from '../../../../src/features/history/intake/flatten-readings.ts';
+import { reportToPoint, seriesToCsv } from '../../../../web/views/history/history-csv.ts';
 import {
   addOlderSeries,
   resultToSeries,
@@ -10,7 +10,7 @@ import {
   reportsToSeries,
   seriesToCharts,
   splitNames,
-} from '../../../../web/views/history/history-series.js';
+} from '../../../../web/views/history/history-series.ts';
 
 const products: readonly ProductModel[] = [
   {

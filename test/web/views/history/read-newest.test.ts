@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { readNewest } from '../../../../web/views/history/read-newest.js';
+import { readNewest } from '../../../../web/views/history/read-newest.ts';
 
 async function readFrom(timesMs: readonly number[], toMs: number): Promise<{ found: number[]; pages: number }> {
   let pages = 0;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { choosePeriod, findSpan, moveRange, spanToRange } from '../../../../web/views/history/time-range.js';
+import { choosePeriod, findSpan, moveRange, spanToRange } from '../../../../web/views/history/time-range.ts';
 
 const nowMs = Date.parse('2030-01-31T12:00:00Z');
 const at = (time: string): string => `2030-01-31T${time}Z`;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { listBacklogs } from '../../../../web/views/overview/backlog-rows.js';
+import { listBacklogs } from '../../../../web/views/overview/backlog-rows.ts';
 
 const consumer = { position: 1, inFlight: 0, oldestMs: 0, redelivered: 0, deadLettered: 0, members: 1 };
 const dropped = { refused: 0, 'too-large': 0, attempts: 0, mapping: 0, 'queue-limit': 0, damaged: 0 };

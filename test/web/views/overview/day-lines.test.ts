@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { countMinutes, findRange, findAxisMax, toDayLine, toRuns } from '../../../../web/views/overview/day-lines.js';
+import { countMinutes, findRange, findAxisMax, toDayLine, toRuns } from '../../../../web/views/overview/day-lines.ts';
 
 describe('the lines of the Overview', () => {
   const columns = { bridges: [null, 1, null, 0, null], edges: [null, 2, null, 0, 5] };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { losesOwnPermission } from '../../../../web/views/resources/own-permission.js';
+import { losesOwnPermission } from '../../../../web/views/resources/own-permission.ts';
 
 function loses(account: string, id: string, after: string): boolean {
   const stored = new Map([

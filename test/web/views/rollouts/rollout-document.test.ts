@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
-import { formToDocument } from '../../../../web/views/rollouts/rollout-document.js';
+import { formToDocument } from '../../../../web/views/rollouts/rollout-document.ts';
 
 describe('the document built from the rollout form', () => {
   const form = { product: 'lamp', file: 'l.bin', version: '2.10', hours: '', timeZone: 'Europe/Berlin' };

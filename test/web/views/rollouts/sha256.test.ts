@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { Sha256 } from '../../../../web/views/rollouts/sha256.js';
+import { Sha256 } from '../../../../web/views/rollouts/sha256.ts';
 
 describe('SHA-256 in the console', () => {
   it('matches Node.js for each length around the block boundaries, in any chunk size', () => {

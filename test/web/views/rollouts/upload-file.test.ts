@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { toFileName, type UploadCalls, uploadFile } from '../../../../web/views/rollouts/upload-file.js';
+import { toFileName, type UploadCalls, uploadFile } from '../../../../web/views/rollouts/upload-file.ts';
 
 describe('an upload from the console', () => {
   async function upload(size: number, { expected = '', stopsAt = '' } = {}, made: string[] = []): Promise<string[]> {

@@ -6,7 +6,7 @@ import {
   findCondition,
   literalToTyped,
   typedToLiteral,
-} from '../../../../web/views/rules/conditions.js';
+} from '../../../../web/views/rules/conditions.ts';
 
 describe('simple conditions', () => {
   it('are recognized in hand-written expressions', () => {

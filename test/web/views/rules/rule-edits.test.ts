@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { readTypedYaml } from '../../../../web/forms/yaml-edit.js';
-import { conditionToText, findCondition } from '../../../../web/views/rules/conditions.js';
+import { readTypedYaml } from '../../../../web/forms/yaml-edit.ts';
+import { conditionToText, findCondition } from '../../../../web/views/rules/conditions.ts';
 import {
   findMissingPrompt,
   updateGuard,
   userConditionOf,
   setUserCondition,
-} from '../../../../web/views/rules/rule-guard.js';
-import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.js';
-import { addWindow, detachAlarmFromWindow, readsLastEvent } from '../../../../web/views/rules/window-alarm.js';
-import { outputsOf } from '../../../features/rules/dry-run-fixture.js';
+} from '../../../../web/views/rules/rule-guard.ts';
+import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.ts';
+import { addWindow, detachAlarmFromWindow, readsLastEvent } from '../../../../web/views/rules/window-alarm.ts';
+import { outputsOf } from '../../../features/rules/dry-run-fixture.ts';
 
 const head = 'name: r\nfrom: /in/{device}\neach: device\n';
 const [t, p] = ['value.properties.t', 'value.properties.p'];

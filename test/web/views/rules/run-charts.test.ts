@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { PastAlarm, PastRun } from '../../../../src/features/rules/dry-run/past-results.js';
-import { runToCharts } from '../../../../web/views/rules/run-charts.js';
+import type { PastAlarm, PastRun } from '../../../../src/features/rules/dry-run/past-results.ts';
+import { runToCharts } from '../../../../web/views/rules/run-charts.ts';
 
 function toAlarm(difference: PastAlarm['difference'], raisedMs: number): PastAlarm {
   return { difference, raisedMs, key: 'a', severity: 'warning', value: null };

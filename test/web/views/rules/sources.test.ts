@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { topicSegment } from '../../../../src/base/topic.js';
+import { topicSegment } from '../../../../src/base/topic.ts';
 import {
   conditionToWords,
   findDeviceSource,
   listSuggestions,
   sourceToPattern,
   defaultKeyOf,
-} from '../../../../web/views/rules/sources.js';
-import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.js';
+} from '../../../../web/views/rules/sources.ts';
+import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.ts';
 
 const number = { type: 'number' } as const;
 const boiler = {

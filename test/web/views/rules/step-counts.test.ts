@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { RuleActivity } from '../../../../src/features/rules/rule-view.js';
-import { addToTally, countStage } from '../../../../web/views/rules/step-counts.js';
+import type { RuleActivity } from '../../../../src/features/rules/rule-view.ts';
+import { addToTally, countStage } from '../../../../web/views/rules/step-counts.ts';
 
 describe('the counts of steps', () => {
   it('add summaries and the single entries of an earlier release, and keep a rare sample', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { pathInYaml, readTypedYaml } from '../../../../web/forms/yaml-edit.js';
-import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.js';
+import { pathInYaml, readTypedYaml } from '../../../../web/forms/yaml-edit.ts';
+import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.ts';
 
 function changed(text: string, change: (rule: YamlCursor) => void): string {
   const read = readTypedYaml(text);

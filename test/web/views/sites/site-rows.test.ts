@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { isOfSite, toSiteRows, toTotalDevice } from '../../../../web/views/sites/site-rows.js';
+import { isOfSite, toSiteRows, toTotalDevice } from '../../../../web/views/sites/site-rows.ts';
 
 describe('the sites that the operator sees', () => {
   it('keep the devices, alarms and totals of each tenant separate', () => {

@@ -1,7 +1,7 @@
 import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { LimitedLog } from '../../../../base/limited-log.js';
+import { LimitedLog } from '../../../../base/limited-log.ts';
 import type {
   BridgeContext,
   BridgeEnd,
@@ -9,19 +9,19 @@ import type {
   BridgeLink,
   BridgePlan,
   BridgeServer,
-} from '../../api/bridge.js';
-import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
-import { type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.js';
-import { finishSoon } from '../../../../io/codec/codec-queue.js';
-import { textToBytesInSlices } from '../../../../io/codec/utf8-builder.js';
-import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
-import { type HttpResponse, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
-import { clickHouseToken } from './clickhouse-token.js';
-import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
-import { connectionResetToRefusal, toError, toRefusal } from './http-refusals.js';
-import { createInfluxFormat } from './influx-format.js';
-import { parseFields } from '../../file/fields.js';
-import { httpFields } from '../options.js';
+} from '../../api/bridge.ts';
+import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.ts';
+import { type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.ts';
+import { finishSoon } from '../../../../io/codec/codec-queue.ts';
+import { textToBytesInSlices } from '../../../../io/codec/utf8-builder.ts';
+import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.ts';
+import { type HttpResponse, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.ts';
+import { clickHouseToken } from './clickhouse-token.ts';
+import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.ts';
+import { connectionResetToRefusal, toError, toRefusal } from './http-refusals.ts';
+import { createInfluxFormat } from './influx-format.ts';
+import { parseFields } from '../../file/fields.ts';
+import { httpFields } from '../options.ts';
 
 type Secret = (() => Promise<string>) | undefined;
 type Endpoint = Pick<HttpRequest, 'host' | 'port' | 'tls'> & { readonly proxy: HttpProxy | false };

@@ -1,13 +1,13 @@
-import { ClusterError, readField } from '../../../../base/errors.js';
-import type { Sliced } from '../../../../base/time/slices.js';
-import { toJsonInSlices } from '../../../../io/codec/json-writer.js';
-import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
-import { requireString, forwardOf } from '../clients.js';
-import type { Refusal } from '../outcome.js';
-import { fieldsOf, timeToIsoString } from '../values.js';
-import { readBulkItem } from './http-refusals.js';
-import { parseFields } from '../../file/fields.js';
-import { elasticsearchFields, ndjsonFields } from '../options.js';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import type { Sliced } from '../../../../base/time/slices.ts';
+import { toJsonInSlices } from '../../../../io/codec/json-writer.ts';
+import type { BridgeMessage, BridgePlan } from '../../api/bridge.ts';
+import { requireString, forwardOf } from '../clients.ts';
+import type { Refusal } from '../outcome.ts';
+import { fieldsOf, timeToIsoString } from '../values.ts';
+import { readBulkItem } from './http-refusals.ts';
+import { parseFields } from '../../file/fields.ts';
+import { elasticsearchFields, ndjsonFields } from '../options.ts';
 
 /**
  * Encodes the messages of an HTTP bridge as the body of a request. The bridge's field `format` selects the

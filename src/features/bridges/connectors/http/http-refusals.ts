@@ -4,10 +4,10 @@
  * the message, `retry` sends it again later, and `unclear` means that either may be the cause, so the batch is sent
  * again in halves.
  */
-import { ClusterError, errorText, readField } from '../../../../base/errors.js';
-import { toJson } from '../../../../base/plain-json.js';
-import type { HttpResponse } from '../../../../io/http-client/http-client.js';
-import type { Refusal } from '../outcome.js';
+import { ClusterError, errorText, readField } from '../../../../base/errors.ts';
+import { toJson } from '../../../../base/plain-json.ts';
+import type { HttpResponse } from '../../../../io/http-client/http-client.ts';
+import type { Refusal } from '../outcome.ts';
 
 /**
  * Matches ClickHouse's error codes for values that it cannot parse. It returns some of these row errors with status

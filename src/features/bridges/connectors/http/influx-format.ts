@@ -1,11 +1,11 @@
-import { BoundedMap } from '../../../../base/collections/bounded-map.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { isLongInteger } from '../../../../base/parse-json.js';
-import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.js';
-import { leavesOf } from '../../../../base/value-paths.js';
-import { isLongJson } from '../../../../io/codec/json-writer.js';
-import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
-import { requireString, forwardOf } from '../clients.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { isLongInteger } from '../../../../base/parse-json.ts';
+import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.ts';
+import { leavesOf } from '../../../../base/value-paths.ts';
+import { isLongJson } from '../../../../io/codec/json-writer.ts';
+import type { BridgeMessage, BridgePlan } from '../../api/bridge.ts';
+import { requireString, forwardOf } from '../clients.ts';
 import {
   charactersPerPart,
   charactersPerSlice,
@@ -13,11 +13,11 @@ import {
   fieldsOf,
   longValueToString,
   valueToString,
-} from '../values.js';
-import { readTime } from '../read-time.js';
-import { type HttpFormat, joinLines } from './http-formats.js';
-import { parseFields } from '../../file/fields.js';
-import { influxFields } from '../options.js';
+} from '../values.ts';
+import { readTime } from '../read-time.ts';
+import { type HttpFormat, joinLines } from './http-formats.ts';
+import { parseFields } from '../../file/fields.ts';
+import { influxFields } from '../options.ts';
 
 const nanosecondsPerUnit = new Map([
   ['n', 1n],

@@ -2,11 +2,11 @@
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import type { CompressionAlgorithmValue } from '@platformatic/kafka';
-import { ByteReader } from '../../../../base/bytes.js';
-import { ClusterError, errorText, readField } from '../../../../base/errors.js';
-import { toBuffer } from '../clients.js';
-import { readLz4Frame } from '../lz4-frame.js';
-import type { Kafka } from './kafka-client.js';
+import { ByteReader } from '../../../../base/bytes.ts';
+import { ClusterError, errorText, readField } from '../../../../base/errors.ts';
+import { toBuffer } from '../clients.ts';
+import { readLz4Frame } from '../lz4-frame.ts';
+import type { Kafka } from './kafka-client.ts';
 
 /** The codecs, indexed by their number in the attributes of a batch. */
 export const codecNames: readonly CompressionAlgorithmValue[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];

@@ -1,6 +1,6 @@
 import type { Connection, Reader, Writer } from '@platformatic/kafka';
-import { ClusterError } from '../../../../base/errors.js';
-import { describeCode, type Kafka } from './kafka-client.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { describeCode, type Kafka } from './kafka-client.ts';
 
 /** The read position in a partition. */
 export interface Position {

@@ -1,6 +1,6 @@
 import type * as Library from '@platformatic/kafka';
-import { ClusterError, errorText, readField } from '../../../../base/errors.js';
-import type { BridgeContext } from '../../api/bridge.js';
+import { ClusterError, errorText, readField } from '../../../../base/errors.ts';
+import type { BridgeContext } from '../../api/bridge.ts';
 
 /** The loaded client library. */
 export type Kafka = typeof Library;

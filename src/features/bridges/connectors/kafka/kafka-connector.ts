@@ -1,14 +1,14 @@
 import { isIP } from 'node:net';
 import type { BaseOptions, SASLOptions } from '@platformatic/kafka';
-import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
-import type { BridgeEnd, BridgePlan, BridgeServer } from '../../api/bridge.js';
-import { firstHost, requireString } from '../clients.js';
-import { toClusterError, isKafkaTopic } from './kafka-client.js';
-import { KafkaReader, type ReaderSettings } from './kafka-reader.js';
-import { KafkaWriter, type WriterSettings } from './kafka-writer.js';
-import { parseFields } from '../../file/fields.js';
-import { kafkaFields, kafkaForwardFields } from '../options.js';
-import type { Resolved } from '../../../../config/field.js';
+import { loadPeer } from '../../../../io/nodejs/optional-peers.ts';
+import type { BridgeEnd, BridgePlan, BridgeServer } from '../../api/bridge.ts';
+import { firstHost, requireString } from '../clients.ts';
+import { toClusterError, isKafkaTopic } from './kafka-client.ts';
+import { KafkaReader, type ReaderSettings } from './kafka-reader.ts';
+import { KafkaWriter, type WriterSettings } from './kafka-writer.ts';
+import { parseFields } from '../../file/fields.ts';
+import { kafkaFields, kafkaForwardFields } from '../options.ts';
+import type { Resolved } from '../../../../config/field.ts';
 
 const topicHint = 'give the name of a Kafka topic: letters, digits, ".", "_" and "-"';
 

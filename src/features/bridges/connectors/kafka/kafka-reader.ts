@@ -1,14 +1,14 @@
 import type { Broker, ConnectionPool, Consumer } from '@platformatic/kafka';
-import { emptyBytes } from '../../../../base/bytes.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { sleep } from '../../../../base/time/waiting.js';
-import type { ReceivedMessage } from '../../api/bridge.js';
-import { toBuffer } from '../clients.js';
-import { groupBy } from '../outcome.js';
-import { type FetchedPartition, fetchPartitions, type Position } from './fetch-partitions.js';
-import { destroyOnCancel, toClusterError, type KafkaClient } from './kafka-client.js';
-import { PartitionReading } from './partition-reading.js';
-import type { FetchedRecord } from './read-batches.js';
+import { emptyBytes } from '../../../../base/bytes.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { sleep } from '../../../../base/time/waiting.ts';
+import type { ReceivedMessage } from '../../api/bridge.ts';
+import { toBuffer } from '../clients.ts';
+import { groupBy } from '../outcome.ts';
+import { type FetchedPartition, fetchPartitions, type Position } from './fetch-partitions.ts';
+import { destroyOnCancel, toClusterError, type KafkaClient } from './kafka-client.ts';
+import { PartitionReading } from './partition-reading.ts';
+import type { FetchedRecord } from './read-batches.ts';
 
 export interface ReaderSettings {
   readonly group: string;

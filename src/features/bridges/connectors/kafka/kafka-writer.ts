@@ -1,12 +1,12 @@
 import { crc32 } from 'node:zlib';
 import type { Broker, CompressionAlgorithmValue, Producer, ProducerInfo } from '@platformatic/kafka';
-import { ClusterError, errorText, readField, withoutCode } from '../../../../base/errors.js';
-import { sleep } from '../../../../base/time/waiting.js';
-import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
-import { positionPrefixOf } from '../clients.js';
-import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.js';
-import { valueToString } from '../values.js';
-import type { EventFunction } from '../../file/field-kinds.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../../base/errors.ts';
+import { sleep } from '../../../../base/time/waiting.ts';
+import type { BridgeFailure, BridgeMessage } from '../../api/bridge.ts';
+import { positionPrefixOf } from '../clients.ts';
+import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.ts';
+import { valueToString } from '../values.ts';
+import type { EventFunction } from '../../file/field-kinds.ts';
 import {
   describeCode,
   destroyOnCancel,
@@ -14,10 +14,10 @@ import {
   isKafkaTopic,
   type KafkaClient,
   nestedErrors,
-} from './kafka-client.js';
-import { murmur2 } from './murmur2.js';
-import { type PartitionBatch, produce } from './produce.js';
-import { recordsToBatch } from './record-batch.js';
+} from './kafka-client.ts';
+import { murmur2 } from './murmur2.ts';
+import { type PartitionBatch, produce } from './produce.ts';
+import { recordsToBatch } from './record-batch.ts';
 
 export interface WriterSettings {
   readonly compression: CompressionAlgorithmValue;

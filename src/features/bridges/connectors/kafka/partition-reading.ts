@@ -1,7 +1,7 @@
-import { ClusterError, errorText, readField, withoutCode } from '../../../../base/errors.js';
-import type { FetchedPartition } from './fetch-partitions.js';
-import type { Kafka } from './kafka-client.js';
-import { type FetchedBatch, type FetchedRecord, readRecords, splitBatches } from './read-batches.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../../base/errors.ts';
+import type { FetchedPartition } from './fetch-partitions.ts';
+import type { Kafka } from './kafka-client.ts';
+import { type FetchedBatch, type FetchedRecord, readRecords, splitBatches } from './read-batches.ts';
 
 const chunkRecordsMax = 1000;
 /** Size limit of a chunk. Each record keeps its whole decoded batch in memory. */

@@ -1,6 +1,6 @@
 import type { Connection, Reader, Writer } from '@platformatic/kafka';
-import { groupBy } from '../outcome.js';
-import type { KafkaClient } from './kafka-client.js';
+import { groupBy } from '../outcome.ts';
+import type { KafkaClient } from './kafka-client.ts';
 
 /** An encoded record batch for one partition. */
 export interface PartitionBatch {

@@ -2,11 +2,11 @@
  * Reads Kafka's record batches, version 2. The client library is not used for this, because it cannot read Java's
  * snappy framing, checks no CRC, and does not limit the decoded size.
  */
-import { ByteReader } from '../../../../base/bytes.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { codecNames, decompress } from './codecs.js';
-import type { Kafka } from './kafka-client.js';
-import { batchHeadBytes } from './record-batch.js';
+import { ByteReader } from '../../../../base/bytes.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { codecNames, decompress } from './codecs.ts';
+import type { Kafka } from './kafka-client.ts';
+import { batchHeadBytes } from './record-batch.ts';
 
 /** A batch whose records are not decoded yet. */
 export interface FetchedBatch {

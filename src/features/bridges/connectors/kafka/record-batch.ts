@@ -3,11 +3,11 @@
  * buffer for each field.
  */
 import type { CompressionAlgorithmValue, ProducerInfo } from '@platformatic/kafka';
-import { ByteWriter } from '../../../../base/bytes.js';
-import type { BridgeMessage } from '../../api/bridge.js';
-import { idHeader, positionHeader, toBuffer } from '../clients.js';
-import { codecNames, compress } from './codecs.js';
-import type { Kafka } from './kafka-client.js';
+import { ByteWriter } from '../../../../base/bytes.ts';
+import type { BridgeMessage } from '../../api/bridge.ts';
+import { idHeader, positionHeader, toBuffer } from '../clients.ts';
+import { codecNames, compress } from './codecs.ts';
+import type { Kafka } from './kafka-client.ts';
 
 /** A message with its key as bytes. */
 export interface KafkaRecord {

@@ -1,10 +1,10 @@
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { Clock } from '../../../../base/clock.js';
-import { ClusterError, errorText, readField } from '../../../../base/errors.js';
-import type { BridgeTls } from '../../api/bridge.js';
-import { hostToString } from '../clients.js';
+import type { Clock } from '../../../../base/clock.ts';
+import { ClusterError, errorText, readField } from '../../../../base/errors.ts';
+import type { BridgeTls } from '../../api/bridge.ts';
+import { hostToString } from '../clients.ts';
 
 /** Size of the prefix of a gRPC message: a compression flag and the length. */
 const prefixBytes = 5;

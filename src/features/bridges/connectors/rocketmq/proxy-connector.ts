@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../../base/errors.js';
-import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
-import type { BridgeEnd } from '../../api/bridge.js';
-import { requireOneHost, requireString, forwardOf } from '../clients.js';
-import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.js';
-import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
-import { parseFields } from '../../file/fields.js';
-import { rocketmqFields, rocketmqForwardFields } from '../options.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { loadPeer } from '../../../../io/nodejs/optional-peers.ts';
+import type { BridgeEnd } from '../../api/bridge.ts';
+import { requireOneHost, requireString, forwardOf } from '../clients.ts';
+import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.ts';
+import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.ts';
+import { parseFields } from '../../file/fields.ts';
+import { rocketmqFields, rocketmqForwardFields } from '../options.ts';
 
 const ok = 20_000;
 const unauthorized = 40_100;

@@ -1,13 +1,13 @@
 import { createHmac, randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
 import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
-import { within } from '../../../../base/time/waiting.js';
-import type { Peers } from '../../../../io/nodejs/optional-peers.js';
-import type { BridgeContext, BridgeMessage, BridgeServer } from '../../api/bridge.js';
-import { firstHost, headersOf } from '../clients.js';
-import { timeToIsoString } from '../values.js';
-import { GrpcConnection } from './grpc-connection.js';
-import { digest, toMessageId } from './message-id.js';
+import { within } from '../../../../base/time/waiting.ts';
+import type { Peers } from '../../../../io/nodejs/optional-peers.ts';
+import type { BridgeContext, BridgeMessage, BridgeServer } from '../../api/bridge.ts';
+import { firstHost, headersOf } from '../clients.ts';
+import { timeToIsoString } from '../values.ts';
+import { GrpcConnection } from './grpc-connection.ts';
+import { digest, toMessageId } from './message-id.ts';
 
 /** The message classes of Apache's client. */
 export type RocketmqLibraries = Peers['rocketmq'];

@@ -4,15 +4,15 @@
  * event loop.
  */
 import { isUtf8 } from 'node:buffer';
-import { isBytes } from '../../../../base/data.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { toJson } from '../../../../base/plain-json.js';
-import type { IsFull, Sliced } from '../../../../base/time/slices.js';
-import { isLongJson, toJsonInSlices } from '../../../../io/codec/json-writer.js';
-import { toBuffer } from '../clients.js';
-import { readTime } from '../read-time.js';
-import { charactersPerPart, charactersPerSlice, escapeInSlices, longValueToString, valueToString } from '../values.js';
-import type { Cell, ColumnKind, ColumnType, Dialect } from './database.js';
+import { isBytes } from '../../../../base/data.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { toJson } from '../../../../base/plain-json.ts';
+import type { IsFull, Sliced } from '../../../../base/time/slices.ts';
+import { isLongJson, toJsonInSlices } from '../../../../io/codec/json-writer.ts';
+import { toBuffer } from '../clients.ts';
+import { readTime } from '../read-time.ts';
+import { charactersPerPart, charactersPerSlice, escapeInSlices, longValueToString, valueToString } from '../values.ts';
+import type { Cell, ColumnKind, ColumnType, Dialect } from './database.ts';
 
 /**
  * Converts a value for a column. Throws `invalid-value` if it does not fit. A string for an array column is unchanged,

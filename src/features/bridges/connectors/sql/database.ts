@@ -1,9 +1,9 @@
 /** The interfaces that let the SQL connector of bridges write to PostgreSQL and MySQL with the same code. */
 import type { Socket } from 'node:net';
-import type { Sliced } from '../../../../base/time/slices.js';
-import type { Refusal } from '../outcome.js';
-import type { TablePlan } from './table-plan.js';
-import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
+import type { Sliced } from '../../../../base/time/slices.ts';
+import type { Refusal } from '../outcome.ts';
+import type { TablePlan } from './table-plan.ts';
+import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.ts';
 
 /** A parameter of a statement. A list is only used for an array column. */
 export type Cell = string | number | boolean | Uint8Array | null | readonly Cell[];

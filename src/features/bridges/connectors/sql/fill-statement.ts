@@ -1,7 +1,7 @@
-import { countSteps, type Sliced } from '../../../../base/time/slices.js';
-import { charactersPerSlice, escapeInSlices } from '../values.js';
-import { weighCell } from './cells.js';
-import type { Cell } from './database.js';
+import { countSteps, type Sliced } from '../../../../base/time/slices.ts';
+import { charactersPerSlice, escapeInSlices } from '../values.ts';
+import { weighCell } from './cells.ts';
+import type { Cell } from './database.ts';
 
 /**
  * Replaces each `?` of a MySQL statement with a cell (a parameter value). The driver would do that without pausing, and

@@ -1,10 +1,10 @@
 import type { FieldPacket } from 'mysql2/promise';
-import { ClusterError, readField } from '../../../../base/errors.js';
-import { timeToIsoString } from '../values.js';
-import type { ColumnKind, ColumnType, Database, Dialect } from './database.js';
-import { fillStatement } from './fill-statement.js';
-import type { PlannedType, TablePlan } from './table-plan.js';
-import { databasePorts, loadMysqlDriver } from '../../../../io/sql/sql-drivers.js';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import { timeToIsoString } from '../values.ts';
+import type { ColumnKind, ColumnType, Database, Dialect } from './database.ts';
+import { fillStatement } from './fill-statement.ts';
+import type { PlannedType, TablePlan } from './table-plan.ts';
+import { databasePorts, loadMysqlDriver } from '../../../../io/sql/sql-drivers.ts';
 
 const dateType = 10;
 /** TIMESTAMP, DATE and DATETIME. */

@@ -1,5 +1,5 @@
-import type { Database } from './database.js';
-import type { PlannedType, TablePlan } from './table-plan.js';
+import type { Database } from './database.ts';
+import type { PlannedType, TablePlan } from './table-plan.ts';
 
 const typeNames: Readonly<Record<PlannedType, string>> = {
   text: 'text',

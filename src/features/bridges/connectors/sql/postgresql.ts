@@ -1,9 +1,9 @@
-import { ClusterError, readField } from '../../../../base/errors.js';
-import { timeToIsoString } from '../values.js';
-import type { ColumnKind, ColumnType, Database, Dialect } from './database.js';
-import { createPostgresqlTable, quote } from './postgresql-tables.js';
-import type { PostgresqlClient } from '../../../../io/sql/postgresql-client.js';
-import { databasePorts, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.js';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import { timeToIsoString } from '../values.ts';
+import type { ColumnKind, ColumnType, Database, Dialect } from './database.ts';
+import { createPostgresqlTable, quote } from './postgresql-tables.ts';
+import type { PostgresqlClient } from '../../../../io/sql/postgresql-client.ts';
+import { databasePorts, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.ts';
 
 const dateType = 1082;
 

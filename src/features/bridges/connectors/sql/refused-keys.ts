@@ -1,4 +1,4 @@
-import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
+import type { BridgeFailure, BridgeMessage } from '../../api/bridge.ts';
 
 /** If this many keys, or `messagesMax` messages, fail without a success in between, the table is the likely cause. */
 const keysMax = 3;

@@ -1,10 +1,10 @@
-import type { BridgeMessage, BridgeSettings } from '../../api/bridge.js';
-import { requireString } from '../clients.js';
-import { fieldsOf } from '../values.js';
-import { parseFields } from '../../file/fields.js';
-import { rowFields } from '../options.js';
-import { findTablePlan, type TablePlan } from './table-plan.js';
-import type { Resolved } from '../../../../config/field.js';
+import type { BridgeMessage, BridgeSettings } from '../../api/bridge.ts';
+import { requireString } from '../clients.ts';
+import { fieldsOf } from '../values.ts';
+import { parseFields } from '../../file/fields.ts';
+import { rowFields } from '../options.ts';
+import { findTablePlan, type TablePlan } from './table-plan.ts';
+import type { Resolved } from '../../../../config/field.ts';
 
 /**
  * How the messages of one forward become rows. A forward is an item of an SQL bridge's file that selects events and

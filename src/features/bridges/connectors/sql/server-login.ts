@@ -1,12 +1,12 @@
-import { ClusterError } from '../../../../base/errors.js';
-import type { Logger } from '../../../../base/logger.js';
-import { readDatabaseParameters, unusedWarning } from '../../../../io/sql/database-parameters.js';
-import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
-import { readCertificates } from '../../../../io/tls/certificates.js';
-import type { ClientTls, ConnectTls } from '../../../../io/tls/tls-options.js';
-import { withoutUndefined } from '../../../../base/option-checks.js';
-import type { BridgeServer } from '../../api/bridge.js';
-import { firstHost } from '../clients.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { Logger } from '../../../../base/logger.ts';
+import { readDatabaseParameters, unusedWarning } from '../../../../io/sql/database-parameters.ts';
+import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.ts';
+import { readCertificates } from '../../../../io/tls/certificates.ts';
+import type { ClientTls, ConnectTls } from '../../../../io/tls/tls-options.ts';
+import { withoutUndefined } from '../../../../base/option-checks.ts';
+import type { BridgeServer } from '../../api/bridge.ts';
+import { firstHost } from '../clients.ts';
 
 /** Builds a database login from a bridge's server and the parameters of its URL. */
 export async function serverToLogin(

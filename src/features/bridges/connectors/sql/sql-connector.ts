@@ -1,5 +1,5 @@
 import { Socket } from 'node:net';
-import { ClusterError, errorText } from '../../../../base/errors.js';
+import { ClusterError, errorText } from '../../../../base/errors.ts';
 import type {
   BridgeConnector,
   BridgeContext,
@@ -7,17 +7,17 @@ import type {
   BridgeFailure,
   BridgeMessage,
   BridgeServer,
-} from '../../api/bridge.js';
-import { requireNoSubscriptions, requireOneHost, forwardOf } from '../clients.js';
-import { groupBy, BatchOutcome } from '../outcome.js';
-import type { Database, Dialect } from './database.js';
-import { loadMysql } from './mysql.js';
-import { loadPostgresql } from './postgresql.js';
-import { RefusedKeys } from './refused-keys.js';
-import { readRowMappings, type RowMapping } from './row-mapping.js';
-import { serverToLogin } from './server-login.js';
-import { SqlTable } from './sql-table.js';
-import type { Logger } from '../../../../base/logger.js';
+} from '../../api/bridge.ts';
+import { requireNoSubscriptions, requireOneHost, forwardOf } from '../clients.ts';
+import { groupBy, BatchOutcome } from '../outcome.ts';
+import type { Database, Dialect } from './database.ts';
+import { loadMysql } from './mysql.ts';
+import { loadPostgresql } from './postgresql.ts';
+import { RefusedKeys } from './refused-keys.ts';
+import { readRowMappings, type RowMapping } from './row-mapping.ts';
+import { serverToLogin } from './server-login.ts';
+import { SqlTable } from './sql-table.ts';
+import type { Logger } from '../../../../base/logger.ts';
 
 /** Writes rows to PostgreSQL or TimescaleDB. */
 export const postgresqlConnector: BridgeEnd = createSqlConnector(loadPostgresql);

@@ -1,21 +1,21 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../../../../base/clock.js';
-import { timeToDate } from '../../../../base/date-text.js';
-import { parseJson } from '../../../../base/parse-json.js';
-import { ClusterError, errorText } from '../../../../base/errors.js';
-import { toJson } from '../../../../base/plain-json.js';
-import { countSteps, type Sliced } from '../../../../base/time/slices.js';
-import { finishSoon } from '../../../../io/codec/codec-queue.js';
-import { isLongJson } from '../../../../io/codec/json-writer.js';
-import type { BridgeMessage } from '../../api/bridge.js';
-import type { DeviceRef } from '../../../devices/api/device.js';
-import type { DevicePoint } from '../../../devices/api.js';
-import { errorToRefusal, groupBy, type EncodedMessage, type Refusal } from '../outcome.js';
-import { charactersPerSlice, fieldsOf } from '../values.js';
-import { cellToValue, escapedBytesMax, toCell, toLongCell, weighCell } from './cells.js';
-import type { Cell, ColumnType, Database, Dialect } from './database.js';
-import type { HistoryColumns, RowMapping } from './row-mapping.js';
-import { UpsertOrder } from './upsert-order.js';
+import type { Clock } from '../../../../base/clock.ts';
+import { timeToDate } from '../../../../base/date-text.ts';
+import { parseJson } from '../../../../base/parse-json.ts';
+import { ClusterError, errorText } from '../../../../base/errors.ts';
+import { toJson } from '../../../../base/plain-json.ts';
+import { countSteps, type Sliced } from '../../../../base/time/slices.ts';
+import { finishSoon } from '../../../../io/codec/codec-queue.ts';
+import { isLongJson } from '../../../../io/codec/json-writer.ts';
+import type { BridgeMessage } from '../../api/bridge.ts';
+import type { DeviceRef } from '../../../devices/api/device.ts';
+import type { DevicePoint } from '../../../devices/api.ts';
+import { errorToRefusal, groupBy, type EncodedMessage, type Refusal } from '../outcome.ts';
+import { charactersPerSlice, fieldsOf } from '../values.ts';
+import { cellToValue, escapedBytesMax, toCell, toLongCell, weighCell } from './cells.ts';
+import type { Cell, ColumnType, Database, Dialect } from './database.ts';
+import type { HistoryColumns, RowMapping } from './row-mapping.ts';
+import { UpsertOrder } from './upsert-order.ts';
 
 /** PostgreSQL's limit for the parameters of a statement. */
 const cellCountMax = 65_535;

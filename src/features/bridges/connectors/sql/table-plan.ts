@@ -1,6 +1,6 @@
-import type { Resolved } from '../../../../config/field.js';
-import type { BridgeSettings } from '../../api/bridge.js';
-import type { rowFields } from '../options.js';
+import type { Resolved } from '../../../../config/field.ts';
+import type { BridgeSettings } from '../../api/bridge.ts';
+import type { rowFields } from '../options.ts';
 
 type RowFields = Resolved<typeof rowFields>;
 

@@ -1,5 +1,5 @@
-import { isLongInteger } from '../../../../base/parse-json.js';
-import type { Cell, ColumnType, Dialect } from './database.js';
+import { isLongInteger } from '../../../../base/parse-json.ts';
+import type { Cell, ColumnType, Dialect } from './database.ts';
 
 /** Tolerated clock skew. A stored time further ahead than this counts as being in the future. */
 const aheadMsMax = 60_000;

@@ -7,11 +7,11 @@
  * message from a _job_, which is stored work such as a will, also carries the job's serial, because another node may
  * repeat the job.
  */
-import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { StoredMessage } from '../delivery.js';
-import type { Session } from '../session.js';
-import type { BrokerSlot } from './broker-slot.js';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.ts';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import type { StoredMessage } from '../delivery.ts';
+import type { Session } from '../session.ts';
+import type { BrokerSlot } from './broker-slot.ts';
 import {
   type SlotResponse,
   type CarriedMessage,
@@ -19,13 +19,13 @@ import {
   type CommandsRequest,
   done,
   type NumberedCommand,
-} from './commands.js';
-import { findTerms } from './find-terms.js';
-import type { DeliveryTerms, Serial } from './records.js';
-import type { MatchingSession, SlotHost } from './slot-host.js';
-import { serialToText } from './slot-journal.js';
-import { filterToPrefix } from './slot-retained.js';
-import { bytesToMessage } from './stored-message.js';
+} from './commands.ts';
+import { findTerms } from './find-terms.ts';
+import type { DeliveryTerms, Serial } from './records.ts';
+import type { MatchingSession, SlotHost } from './slot-host.ts';
+import { serialToText } from './slot-journal.ts';
+import { filterToPrefix } from './slot-retained.ts';
+import { bytesToMessage } from './stored-message.ts';
 
 /**
  * Applies the commands of a request to those of its slots that this node serves. Returns one response per applied

@@ -4,12 +4,12 @@
  * Brokers send _commands_ to a slot. It produces _notices_, which are messages to brokers, and _jobs_, which are stored
  * work such as publishing a will.
  */
-import { toMonotonicMs } from '../../../../base/clock.js';
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.js';
-import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
-import type { Session } from '../session.js';
-import { memberTerms } from '../shared-group.js';
+import { toMonotonicMs } from '../../../../base/clock.ts';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.ts';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.ts';
+import type { Session } from '../session.ts';
+import { memberTerms } from '../shared-group.ts';
 import {
   type SlotResponse,
   type ClientCommand,
@@ -18,18 +18,18 @@ import {
   type GiveCommand,
   type OpenCommand,
   type SlotCommand,
-} from './commands.js';
-import { NewSubscribers } from './new-subscribers.js';
-import { type JobRecord, keyPrefixes, type Serial } from './records.js';
-import { hasSession, SlotClients } from './slot-clients.js';
-import { delayedKeyPrefix, type Envelope, findEnvelope, SlotDelayed } from './slot-delayed.js';
-import { type Absence, SlotGaps } from './slot-gaps.js';
-import type { SlotHost } from './slot-host.js';
-import { serialToText, SlotJournal } from './slot-journal.js';
-import type { SlotClient } from './slot-queues.js';
-import { loadStepsPerSlice, SlotRecords } from './slot-records.js';
-import { retainDelayMsMax, SlotRetained } from './slot-retained.js';
-import { bytesToMessage } from './stored-message.js';
+} from './commands.ts';
+import { NewSubscribers } from './new-subscribers.ts';
+import { type JobRecord, keyPrefixes, type Serial } from './records.ts';
+import { hasSession, SlotClients } from './slot-clients.ts';
+import { delayedKeyPrefix, type Envelope, findEnvelope, SlotDelayed } from './slot-delayed.ts';
+import { type Absence, SlotGaps } from './slot-gaps.ts';
+import type { SlotHost } from './slot-host.ts';
+import { serialToText, SlotJournal } from './slot-journal.ts';
+import type { SlotClient } from './slot-queues.ts';
+import { loadStepsPerSlice, SlotRecords } from './slot-records.ts';
+import { retainDelayMsMax, SlotRetained } from './slot-retained.ts';
+import { bytesToMessage } from './stored-message.ts';
 
 /** The input from which a slot is loaded. */
 export interface SlotStart {

@@ -6,9 +6,9 @@
  * is work that a slot stores so that it survives a failover, such as publishing a will. A _stored_ session is a
  * persistent one, whose queue is in the slot.
  */
-import type { Qos } from '../../../../io/mqtt/machine/packets.js';
-import type { FilterHashes } from './filter-hashes.js';
-import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord, PacketUses } from './records.js';
+import type { Qos } from '../../../../io/mqtt/machine/packets.ts';
+import type { FilterHashes } from './filter-hashes.ts';
+import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord, PacketUses } from './records.ts';
 
 /** Identifies one connection of a client. */
 export interface ConnectionRef {

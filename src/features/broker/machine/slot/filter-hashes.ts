@@ -8,7 +8,7 @@
  *
  * Brokers of different releases must compute the same hashes.
  */
-import { addHash, hashText } from '../../../../base/hash.js';
+import { addHash, hashText } from '../../../../base/hash.ts';
 
 /** The filters of one slot. */
 export interface FilterHashes {

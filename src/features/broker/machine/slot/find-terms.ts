@@ -1,9 +1,9 @@
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { Qos } from '../../../../io/mqtt/machine/packets.js';
-import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
-import { lesserQos } from '../router.js';
-import type { Session, Subscription } from '../session.js';
-import type { DeliveryTerms } from './records.js';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import type { Qos } from '../../../../io/mqtt/machine/packets.ts';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.ts';
+import { lesserQos } from '../router.ts';
+import type { Session, Subscription } from '../session.ts';
+import type { DeliveryTerms } from './records.ts';
 
 /**
  * Computes the _terms_ on which a persistent session receives a message: its QoS, retain flag and subscription

@@ -3,9 +3,9 @@
  * session. They access fields by name, which avoids the loop and the dynamic property lookup of the generic layouts in
  * `layout.ts`. An optional field is preceded by a byte that is 1 if it is present, and 0 otherwise.
  */
-import type { SlotResponse, Command, NumberedCommand, SendNotice, SlotRoute } from './commands.js';
-import { bytes, flag, type Layout, oneOf, text } from './layout.js';
-import { serialLayout, termsLayout } from './records.js';
+import type { SlotResponse, Command, NumberedCommand, SendNotice, SlotRoute } from './commands.ts';
+import { bytes, flag, type Layout, oneOf, text } from './layout.ts';
+import { serialLayout, termsLayout } from './records.ts';
 
 /** The command `publish`. */
 export const publishLayout: Layout<Extract<Command, { kind: 'publish' }>> = {

@@ -3,8 +3,8 @@
  * _layout_ reads and writes one type, as in `fields({ id: text, at: uint })`. The bytes have no field names or tags, so
  * a change to an existing layout breaks stored data and brokers of earlier releases.
  */
-import { BytePool } from '../../../../base/byte-pool.js';
-import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
+import { BytePool } from '../../../../base/byte-pool.ts';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';
 
 /** The binary encoding of a value. `read` never throws: it marks the reader as failed. */
 export interface Layout<T> {

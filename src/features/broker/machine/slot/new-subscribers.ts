@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../../base/collections/bounded-map.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
 
 /**
  * Keeps an outdated retained message from following a newer one in the queue of a persistent session. It runs in the

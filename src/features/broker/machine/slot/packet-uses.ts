@@ -6,11 +6,11 @@
  * These counters are stored in the session's _slot_, its partition of the cluster's sessions. The node of the
  * connection gets a copy when the session opens, and then counts each release too.
  */
-import type { Sliced } from '../../../../base/time/slices.js';
-import { encode } from './layout.js';
-import { keyPrefixes, type PacketUses, recordLayouts } from './records.js';
-import type { SlotJournal } from './slot-journal.js';
-import type { SlotRecords } from './slot-records.js';
+import type { Sliced } from '../../../../base/time/slices.ts';
+import { encode } from './layout.ts';
+import { keyPrefixes, type PacketUses, recordLayouts } from './records.ts';
+import type { SlotJournal } from './slot-journal.ts';
+import type { SlotRecords } from './slot-records.ts';
 
 /**
  * Number of release counters per session. Identifiers that differ by a multiple of this, such as 1 and 65, share a

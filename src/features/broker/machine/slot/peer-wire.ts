@@ -15,16 +15,16 @@ import type {
   PeerRequest,
   SharedMember,
   SlotRoute,
-} from './commands.js';
-import { findHashes, hashesToFilter } from './filter-hashes.js';
+} from './commands.ts';
+import { findHashes, hashesToFilter } from './filter-hashes.ts';
 import {
   acknowledgeLayout,
   createDoneLayout,
   createNumberedLayout,
   publishLayout,
   sendLayout,
-} from './frequent-layouts.js';
-import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, shortLived, text, uint } from './layout.js';
+} from './frequent-layouts.ts';
+import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, shortLived, text, uint } from './layout.ts';
 import {
   connectionLayout,
   type PacketUses,
@@ -33,8 +33,8 @@ import {
   subscriptionLayout,
   termsLayout as terms,
   willLayout,
-} from './records.js';
-import { qosLayout } from './stored-message.js';
+} from './records.ts';
+import { qosLayout } from './stored-message.ts';
 
 const ofConnection = { clientId: text, connection: text };
 const carried = { message: bytes, job: optional(serialLayout) };

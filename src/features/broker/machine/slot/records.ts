@@ -4,11 +4,11 @@
  * records, their binary encodings (_layouts_), and which version wins when both sides of a network partition have
  * changed one.
  */
-import { type ByteReader, type ByteWriter, sameBytes } from '../../../../base/bytes.js';
-import type { RecordSide } from '../../../../state/placement/api.js';
-import type { DeliveryOptions } from '../delivery.js';
-import type { Qos } from '../../../../io/mqtt/machine/packets.js';
-import type { Subscription } from '../session.js';
+import { type ByteReader, type ByteWriter, sameBytes } from '../../../../base/bytes.ts';
+import type { RecordSide } from '../../../../state/placement/api.ts';
+import type { DeliveryOptions } from '../delivery.ts';
+import type { Qos } from '../../../../io/mqtt/machine/packets.ts';
+import type { Subscription } from '../session.ts';
 import {
   bytes,
   decode,
@@ -25,8 +25,8 @@ import {
   text,
   view,
   uint,
-} from './layout.js';
-import { bytesToMessage, qosLayout } from './stored-message.js';
+} from './layout.ts';
+import { bytesToMessage, qosLayout } from './stored-message.ts';
 
 /**
  * The first character of the key of each kind of record in a slot. All times in records are wall times.

@@ -1,8 +1,8 @@
-import type { Payer } from '../../../../cluster/access/machine/quotas.js';
-import type { Holding } from '../../../../cluster/access/usage.js';
-import { findMqttTenant } from '../../../../base/tenant-names.js';
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { SlotUsage } from './slot-host.js';
+import type { Payer } from '../../../../cluster/access/machine/quotas.ts';
+import type { Holding } from '../../../../cluster/access/usage.ts';
+import { findMqttTenant } from '../../../../base/tenant-names.ts';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import type { SlotUsage } from './slot-host.ts';
 
 /**
  * Returns the user name to store with a retained message, for quota accounting. Returns `undefined` if no quota

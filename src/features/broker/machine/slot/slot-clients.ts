@@ -8,23 +8,23 @@
  * shared subscription, such as `$share/workers/jobs/#`. A client's `holding` counts what its session uses, such as
  * memory, against the quotas of its user.
  */
-import type { Sliced } from '../../../../base/time/slices.js';
-import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
-import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
-import { Session } from '../session.js';
-import { type SlotResponse, done, type ConnectionRef, type OpenCommand, tentativeSuffix } from './commands.js';
-import { encode } from './layout.js';
-import { SlotPacketUses } from './packet-uses.js';
-import { type ClientRecord, type Job, keyPrefixes, recordLayouts } from './records.js';
-import { findRetainer } from './retained-charges.js';
-import { findEndedClient, type SlotJournal } from './slot-journal.js';
-import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
-import type { SlotRecords } from './slot-records.js';
-import { SlotSubscriptions } from './slot-subscriptions.js';
-import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
-import { findTextCost, heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.js';
-import { findTenant } from '../../../../base/tenant-names.js';
-import type { SlotUsage } from './slot-host.js';
+import type { Sliced } from '../../../../base/time/slices.ts';
+import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.ts';
+import { Session } from '../session.ts';
+import { type SlotResponse, done, type ConnectionRef, type OpenCommand, tentativeSuffix } from './commands.ts';
+import { encode } from './layout.ts';
+import { SlotPacketUses } from './packet-uses.ts';
+import { type ClientRecord, type Job, keyPrefixes, recordLayouts } from './records.ts';
+import { findRetainer } from './retained-charges.ts';
+import { findEndedClient, type SlotJournal } from './slot-journal.ts';
+import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.ts';
+import type { SlotRecords } from './slot-records.ts';
+import { SlotSubscriptions } from './slot-subscriptions.ts';
+import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.ts';
+import { findTextCost, heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.ts';
+import { findTenant } from '../../../../base/tenant-names.ts';
+import type { SlotUsage } from './slot-host.ts';
 
 /**
  * The state machine of the client ids in one slot: which connection each has, when its will is published, and when its

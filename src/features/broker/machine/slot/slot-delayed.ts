@@ -1,16 +1,16 @@
-import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
-import type { Holding } from '../../../../cluster/access/usage.js';
-import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
-import { compareKeys, SortedRecords } from '../../../../base/collections/sorted-records.js';
-import type { IsFull, Sliced } from '../../../../base/time/slices.js';
-import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
-import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
-import { decode, encode } from './layout.js';
-import { keyPrefixes, recordLayouts, type Serial } from './records.js';
-import { type Charge, findCharge, RetainedCharges } from './retained-charges.js';
-import type { SlotJournal } from './slot-journal.js';
-import { recordSteps } from './slot-records.js';
-import { bytesToMessage } from './stored-message.js';
+import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.ts';
+import type { Holding } from '../../../../cluster/access/usage.ts';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.ts';
+import { compareKeys, SortedRecords } from '../../../../base/collections/sorted-records.ts';
+import type { IsFull, Sliced } from '../../../../base/time/slices.ts';
+import type { MessageFields } from '../../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.ts';
+import { decode, encode } from './layout.ts';
+import { keyPrefixes, recordLayouts, type Serial } from './records.ts';
+import { type Charge, findCharge, RetainedCharges } from './retained-charges.ts';
+import type { SlotJournal } from './slot-journal.ts';
+import { recordSteps } from './slot-records.ts';
+import { bytesToMessage } from './stored-message.ts';
 
 /** Topic prefix of envelopes. It contains a wildcard, so no client or program can publish on such a topic. */
 const envelopePrefix = '$SYS/delayed#/';

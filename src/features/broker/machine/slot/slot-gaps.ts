@@ -3,19 +3,19 @@
  * Sessions are partitioned into _slots_. Without strict replication, another node then takes the slot over without
  * those records, and _placement_, which replicates the slots, merges the two versions later.
  */
-import type { IsFull, Sliced } from '../../../../base/time/slices.js';
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
-import type { StoredMessage } from '../delivery.js';
-import type { Session, Subscription } from '../session.js';
-import { memberTerms } from '../shared-group.js';
-import { findTerms } from './find-terms.js';
-import { encode } from './layout.js';
-import { type GapRecord, type BufferedRecord, keyPrefixes, recordLayouts } from './records.js';
-import type { SlotClients } from './slot-clients.js';
-import { serialToText, type SlotJournal } from './slot-journal.js';
-import { recordSteps, type SlotRecords } from './slot-records.js';
-import { bytesToMessage } from './stored-message.js';
+import type { IsFull, Sliced } from '../../../../base/time/slices.ts';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.ts';
+import type { StoredMessage } from '../delivery.ts';
+import type { Session, Subscription } from '../session.ts';
+import { memberTerms } from '../shared-group.ts';
+import { findTerms } from './find-terms.ts';
+import { encode } from './layout.ts';
+import { type GapRecord, type BufferedRecord, keyPrefixes, recordLayouts } from './records.ts';
+import type { SlotClients } from './slot-clients.ts';
+import { serialToText, type SlotJournal } from './slot-journal.ts';
+import { recordSteps, type SlotRecords } from './slot-records.ts';
+import { bytesToMessage } from './stored-message.ts';
 
 /** The absent nodes that may have records of a slot, and until when its clients wait for them. */
 export type Absence = Pick<GapRecord, 'nodes' | 'waitsUntil'>;

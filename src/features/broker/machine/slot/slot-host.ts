@@ -1,9 +1,9 @@
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { DropReason, Session, SessionLimits, Subscription } from '../session.js';
-import type { SharedMember } from './commands.js';
-import type { ClientRecord, Serial } from './records.js';
-import type { Payer } from '../../../../cluster/access/machine/quotas.js';
-import type { Usage } from '../../../../cluster/access/usage.js';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import type { DropReason, Session, SessionLimits, Subscription } from '../session.ts';
+import type { SharedMember } from './commands.ts';
+import type { ClientRecord, Serial } from './records.ts';
+import type { Payer } from '../../../../cluster/access/machine/quotas.ts';
+import type { Usage } from '../../../../cluster/access/usage.ts';
 
 /** A subscription of a stored session. */
 export interface StoredSubscriber {

@@ -6,12 +6,12 @@
  * is a sender that numbers its commands or jobs, and its _progress_ is the highest number that the slot has seen. A
  * _stamp_ is a number from the slot's increasing counter, which orders deliveries and jobs as their `place`.
  */
-import { cutForLog } from '../../../../base/log-text.js';
-import { type MonotonicMs, toMonotonicMs } from '../../../../base/clock.js';
-import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
-import type { Sliced } from '../../../../base/time/slices.js';
-import type { Notice } from './commands.js';
-import { decode, encode, type Layout } from './layout.js';
+import { cutForLog } from '../../../../base/log-text.ts';
+import { type MonotonicMs, toMonotonicMs } from '../../../../base/clock.ts';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.ts';
+import type { Sliced } from '../../../../base/time/slices.ts';
+import type { Notice } from './commands.ts';
+import { decode, encode, type Layout } from './layout.ts';
 import {
   type ConnectionRecord,
   type Job,
@@ -20,10 +20,10 @@ import {
   type ProgressRecord,
   recordLayouts,
   type Serial,
-} from './records.js';
-import type { SlotHost } from './slot-host.js';
-import { recordSteps, type SlotRecords } from './slot-records.js';
-import { findPublisher } from './stored-message.js';
+} from './records.ts';
+import type { SlotHost } from './slot-host.ts';
+import { recordSteps, type SlotRecords } from './slot-records.ts';
+import { findPublisher } from './stored-message.ts';
 
 /**
  * The pending effects of a slot. The driver MUST store the changes atomically, and dispatch the notices and jobs only

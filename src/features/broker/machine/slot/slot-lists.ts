@@ -1,7 +1,7 @@
-import { mergeKeys } from '../../../../base/collections/sorted-pages.js';
-import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
-import type { BrokerSlot } from './broker-slot.js';
-import type { SlotResponse, ClientSummary, ListRequest, PeerReply } from './commands.js';
+import { mergeKeys } from '../../../../base/collections/sorted-pages.ts';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.ts';
+import type { BrokerSlot } from './broker-slot.ts';
+import type { SlotResponse, ClientSummary, ListRequest, PeerReply } from './commands.ts';
 
 /**
  * Reads one sorted page of sessions or retained messages, for the lists that operators request. They are spread by hash

@@ -7,11 +7,11 @@
  * A delivery is one message for one session. Its `place` is its position in the queue: a stamp that follows the wall
  * time in microseconds, or 0 until the delivery is stored.
  */
-import type { Sliced } from '../../../../base/time/slices.js';
-import { Delivery, type StoredMessage } from '../delivery.js';
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { DropReason, Session, SessionObserver } from '../session.js';
-import { encode } from './layout.js';
+import type { Sliced } from '../../../../base/time/slices.ts';
+import { Delivery, type StoredMessage } from '../delivery.ts';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import type { DropReason, Session, SessionObserver } from '../session.ts';
+import { encode } from './layout.ts';
 import {
   type ClientRecord,
   type DeliveryRecord,
@@ -20,11 +20,11 @@ import {
   type ClientRef,
   recordLayouts,
   type Serial,
-} from './records.js';
-import type { SlotJournal } from './slot-journal.js';
-import { recordSteps, type SlotRecords } from './slot-records.js';
-import { bytesToMessage } from './stored-message.js';
-import type { Holding } from '../../../../cluster/access/usage.js';
+} from './records.ts';
+import type { SlotJournal } from './slot-journal.ts';
+import { recordSteps, type SlotRecords } from './slot-records.ts';
+import { bytesToMessage } from './stored-message.ts';
+import type { Holding } from '../../../../cluster/access/usage.ts';
 
 /** The in-memory state of a client id in a slot. */
 export interface SlotClient {

@@ -4,7 +4,7 @@
  * gives the kind of record. A slot can be large, so loading counts its work in steps, and yields to the event loop when
  * the budget of a time slice is used up.
  */
-import type { IsFull, Sliced } from '../../../../base/time/slices.js';
+import type { IsFull, Sliced } from '../../../../base/time/slices.ts';
 
 /** Number of steps in one time slice. It covers about 1,000 short filters. */
 export const loadStepsPerSlice = 10_000;

@@ -1,19 +1,19 @@
-import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
-import { compareKeys, SortedRecords } from '../../../../base/collections/sorted-records.js';
-import type { IsFull, Sliced } from '../../../../base/time/slices.js';
-import type { Message } from '../../../../io/mqtt/machine/message.js';
-import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
-import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
-import type { SlotResponse } from './commands.js';
-import { decode, encode } from './layout.js';
-import { keyPrefixes, recordLayouts, type Serial } from './records.js';
-import { findCharge, RetainedCharges } from './retained-charges.js';
-import type { RetainedKey } from './slot-host.js';
-import type { SlotJournal } from './slot-journal.js';
-import { recordSteps } from './slot-records.js';
-import { bytesToMessage, findTopic } from './stored-message.js';
-import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
-import type { Holding } from '../../../../cluster/access/usage.js';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.ts';
+import { compareKeys, SortedRecords } from '../../../../base/collections/sorted-records.ts';
+import type { IsFull, Sliced } from '../../../../base/time/slices.ts';
+import type { Message } from '../../../../io/mqtt/machine/message.ts';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.ts';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.ts';
+import type { SlotResponse } from './commands.ts';
+import { decode, encode } from './layout.ts';
+import { keyPrefixes, recordLayouts, type Serial } from './records.ts';
+import { findCharge, RetainedCharges } from './retained-charges.ts';
+import type { RetainedKey } from './slot-host.ts';
+import type { SlotJournal } from './slot-journal.ts';
+import { recordSteps } from './slot-records.ts';
+import { bytesToMessage, findTopic } from './stored-message.ts';
+import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.ts';
+import type { Holding } from '../../../../cluster/access/usage.ts';
 
 interface RetainedRecord extends RetainedKey {
   readonly value: Uint8Array;

@@ -1,7 +1,7 @@
-import { FilterTree } from '../../../../io/mqtt/machine/filter-tree.js';
-import { SharedGroup } from '../shared-group.js';
-import type { SlotRoute } from './commands.js';
-import { FilterHashIndex } from './filter-hashes.js';
+import { FilterTree } from '../../../../io/mqtt/machine/filter-tree.ts';
+import { SharedGroup } from '../shared-group.ts';
+import type { SlotRoute } from './commands.ts';
+import { FilterHashIndex } from './filter-hashes.ts';
 
 /**
  * Lets a broker decide where to send a published message. Persistent sessions and shared subscriptions are kept in

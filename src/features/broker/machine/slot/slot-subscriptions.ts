@@ -1,13 +1,13 @@
-import type { Session, Subscription } from '../session.js';
-import type { SharedMember, SlotRoute } from './commands.js';
-import { cover } from './covering-filters.js';
-import { FilterHashList } from './filter-hashes.js';
-import { encode } from './layout.js';
-import { keyPrefixes, type PlainSubscription, recordLayouts } from './records.js';
-import type { StoredSubscriber } from './slot-host.js';
-import type { SlotJournal } from './slot-journal.js';
-import type { SlotClient } from './slot-queues.js';
-import { findFilterCost } from '../../../../cluster/access/machine/quotas.js';
+import type { Session, Subscription } from '../session.ts';
+import type { SharedMember, SlotRoute } from './commands.ts';
+import { cover } from './covering-filters.ts';
+import { FilterHashList } from './filter-hashes.ts';
+import { encode } from './layout.ts';
+import { keyPrefixes, type PlainSubscription, recordLayouts } from './records.ts';
+import type { StoredSubscriber } from './slot-host.ts';
+import type { SlotJournal } from './slot-journal.ts';
+import type { SlotClient } from './slot-queues.ts';
+import { findFilterCost } from '../../../../cluster/access/machine/quotas.ts';
 
 /**
  * The subscriptions of the MQTT sessions in a slot, which is a subset of the client ids with one owner node. Changes go

@@ -2,13 +2,13 @@
  * The binary form in which MQTT messages are sent to slots and stored there. A slot is the replicated unit that keeps
  * the sessions and retained messages of some client ids and topics.
  */
-import { assert } from '../../../../base/assert.js';
-import { toMonotonicMs } from '../../../../base/clock.js';
-import { Message, type MessageFields } from '../../../../io/mqtt/machine/message.js';
-import { noProperties, type Qos } from '../../../../io/mqtt/machine/packets.js';
-import { readProperties } from '../../../../io/mqtt/machine/read-properties.js';
-import { writeProperties } from '../../../../io/mqtt/machine/write-packet.js';
-import { decode, encode, flag, type Layout, oneOf, optional, text, view, uint } from './layout.js';
+import { assert } from '../../../../base/assert.ts';
+import { toMonotonicMs } from '../../../../base/clock.ts';
+import { Message, type MessageFields } from '../../../../io/mqtt/machine/message.ts';
+import { noProperties, type Qos } from '../../../../io/mqtt/machine/packets.ts';
+import { readProperties } from '../../../../io/mqtt/machine/read-properties.ts';
+import { writeProperties } from '../../../../io/mqtt/machine/write-packet.ts';
+import { decode, encode, flag, type Layout, oneOf, optional, text, view, uint } from './layout.ts';
 
 export const qosLayout: Layout<Qos> = oneOf<Qos>(0, 1, 2);
 

@@ -1,4 +1,4 @@
-import { readField } from '../../../../base/errors.js';
+import { readField } from '../../../../base/errors.ts';
 
 /** Time that a device gets to reconnect after the cluster has ended its connection, or was down. */
 export const reconnectGraceMs = 30_000;

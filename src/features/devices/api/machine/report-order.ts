@@ -1,5 +1,5 @@
-import { readField } from '../../../../base/errors.js';
-import { findEpochMs } from '../../../../base/time/epoch.js';
+import { readField } from '../../../../base/errors.ts';
+import { findEpochMs } from '../../../../base/time/epoch.ts';
 
 /**
  * Position of a report or event among those of its device. Reports can arrive out of order, because a device sends a

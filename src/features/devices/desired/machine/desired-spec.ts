@@ -1,6 +1,6 @@
-import { withoutUndefined } from '../../../../base/option-checks.js';
-import { hasFields } from '../../../../base/value-paths.js';
-import type { WantOptions } from '../../api/desired-state.js';
+import { withoutUndefined } from '../../../../base/option-checks.ts';
+import { hasFields } from '../../../../base/value-paths.ts';
+import type { WantOptions } from '../../api/desired-state.ts';
 
 /** Values by property name. */
 export type Values = Readonly<Record<string, unknown>>;

@@ -3,11 +3,11 @@
  * with its goal, plans a write of those that differ, and backs off while the device does not follow. It does no I/O:
  * the caller stores the `Sync` and sends the writes. A `session` is the number of one connection of the device.
  */
-import { withoutUndefined } from '../../../../base/option-checks.js';
-import type { Random } from '../../../../base/random.js';
-import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
-import type { WantedState } from '../../api/desired-state.js';
-import { isReached, optionsOf, type Values, type DesiredSpec } from './desired-spec.js';
+import { withoutUndefined } from '../../../../base/option-checks.ts';
+import type { Random } from '../../../../base/random.ts';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.ts';
+import type { WantedState } from '../../api/desired-state.ts';
+import { isReached, optionsOf, type Values, type DesiredSpec } from './desired-spec.ts';
 
 /** The effective desired values of one device, merged from its own, those of its labels and those of its product. */
 export interface Goal extends Pick<DesiredSpec, 'values' | 'options'> {

@@ -1,4 +1,4 @@
-import { TimerQueue } from '../../../../base/time/timer-queue.js';
+import { TimerQueue } from '../../../../base/time/timer-queue.ts';
 
 interface Waiting {
   readonly name: string;

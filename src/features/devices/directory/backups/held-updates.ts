@@ -1,5 +1,5 @@
-import type { DirectoryWire } from '../device-record.js';
-import type { DirectoryUpdate } from '../directory-calls.js';
+import type { DirectoryWire } from '../device-record.ts';
+import type { DirectoryUpdate } from '../directory-calls.ts';
 
 /** An encoded list of updates, as a node sends it to its backup and as the backup logs it. */
 export interface EncodedUpdates {

@@ -1,15 +1,15 @@
-import { ClusterError } from '../../../../base/errors.js';
-import { retryPauseMs } from '../../../../base/time/retry.js';
-import { endsInTime, type Listen, sleep, waitFor } from '../../../../base/time/waiting.js';
-import { type Activity, mergeActivity, noActivity } from '../activity.js';
-import type { DirectoryWire } from '../device-record.js';
-import type { DirectoryUpdate, Owners } from '../directory-calls.js';
-import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import { devicesPerTurn } from '../directory-budget.js';
-import { type EncodedUpdates, HeldUpdates } from './held-updates.js';
-import { type DeviceMarks, judgeOrigin } from './update-origin.js';
-import type { SavedValues } from './saved-values.js';
-import type { ValueLog } from './value-log.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { retryPauseMs } from '../../../../base/time/retry.ts';
+import { endsInTime, type Listen, sleep, waitFor } from '../../../../base/time/waiting.ts';
+import { type Activity, mergeActivity, noActivity } from '../activity.ts';
+import type { DirectoryWire } from '../device-record.ts';
+import type { DirectoryUpdate, Owners } from '../directory-calls.ts';
+import { type DirectoryContext, reportRetry } from '../directory-context.ts';
+import { devicesPerTurn } from '../directory-budget.ts';
+import { type EncodedUpdates, HeldUpdates } from './held-updates.ts';
+import { type DeviceMarks, judgeOrigin } from './update-origin.ts';
+import type { SavedValues } from './saved-values.ts';
+import type { ValueLog } from './value-log.ts';
 
 /** A message from a node to its backup. */
 export interface BackupUpdates<Updates = EncodedUpdates> {

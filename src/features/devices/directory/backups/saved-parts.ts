@@ -8,10 +8,10 @@
  *   invalid, because its name may now belong to a new device.
  * - `claim`: where the device was connected. Only a part with a claim can create the device's record if there is none.
  */
-import { sameBytes } from '../../../../base/bytes.js';
-import { joinValues, type LastValue, noActivity } from '../activity.js';
-import type { DirectoryWire } from '../device-record.js';
-import type { DirectoryUpdate } from '../directory-calls.js';
+import { sameBytes } from '../../../../base/bytes.ts';
+import { joinValues, type LastValue, noActivity } from '../activity.ts';
+import type { DirectoryWire } from '../device-record.ts';
+import type { DirectoryUpdate } from '../directory-calls.ts';
 
 /**
  * The values of a device that one stop has saved. Parts are never merged, because a removal between two stops

@@ -1,10 +1,10 @@
-import { createExemptTable } from '../../../../io/storage/state/exempt-table.js';
-import type { StateStore, StateTable } from '../../../../io/storage/state-store.js';
-import { noActivity, tooManyValuesMessage } from '../activity.js';
-import type { DirectoryWire } from '../device-record.js';
-import type { DirectoryUpdate } from '../directory-calls.js';
-import type { DirectoryContext } from '../directory-context.js';
-import { findNeededParts, type SavedPart } from './saved-parts.js';
+import { createExemptTable } from '../../../../io/storage/state/exempt-table.ts';
+import type { StateStore, StateTable } from '../../../../io/storage/state-store.ts';
+import { noActivity, tooManyValuesMessage } from '../activity.ts';
+import type { DirectoryWire } from '../device-record.ts';
+import type { DirectoryUpdate } from '../directory-calls.ts';
+import type { DirectoryContext } from '../directory-context.ts';
+import { findNeededParts, type SavedPart } from './saved-parts.ts';
 
 /** Format version, which is the first byte of a row. See docs/reference/formats.md. */
 const format = 1;

@@ -1,6 +1,6 @@
-import type { DeviceRecord } from '../device-record.js';
-import type { DirectoryUpdate } from '../directory-calls.js';
-import { forgetS } from '../record-sweeper.js';
+import type { DeviceRecord } from '../device-record.ts';
+import type { DirectoryUpdate } from '../directory-calls.ts';
+import { forgetS } from '../record-sweeper.ts';
 
 /** The record fields that distinguish the current device of a name from earlier, removed ones. */
 export type DeviceMarks = Pick<DeviceRecord, 'removed' | 'entryRevision'>;

@@ -1,22 +1,22 @@
-import { findAddress } from '../../../../base/address.js';
-import type { Membership } from '../../../../cluster/membership/api.js';
-import { call, defineService } from '../../../../cluster/rpc/contract.js';
-import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.js';
-import { Pending } from '../../../../base/pending.js';
-import { AdaptiveTimeout } from '../../../../base/time/adaptive-timeout.js';
-import { endsInTime, type Listen, sleep, within } from '../../../../base/time/waiting.js';
-import { byMethod, findCapable } from '../../../../host/capabilities.js';
-import type { ZoneOf } from '../../../../host/zones.js';
-import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.js';
-import type { Sinks } from '../../../../state/sinks/api.js';
-import { type Activity, mergeActivity, noActivity } from '../activity.js';
-import type { DirectoryUpdate } from '../directory-calls.js';
-import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import { type BackupOrder, type NodeLocation, orderBackups } from './backup-order.js';
-import { type EncodedUpdates, encodeUpdates } from './held-updates.js';
-import type { BackupUpdates, HeldValues } from './held-values.js';
-import type { DeviceMarks } from './update-origin.js';
-import { devicesPerBatch } from './value-log.js';
+import { findAddress } from '../../../../base/address.ts';
+import type { Membership } from '../../../../cluster/membership/api.ts';
+import { call, defineService } from '../../../../cluster/rpc/contract.ts';
+import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.ts';
+import { Pending } from '../../../../base/pending.ts';
+import { AdaptiveTimeout } from '../../../../base/time/adaptive-timeout.ts';
+import { endsInTime, type Listen, sleep, within } from '../../../../base/time/waiting.ts';
+import { byMethod, findCapable } from '../../../../host/capabilities.ts';
+import type { ZoneOf } from '../../../../host/zones.ts';
+import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.ts';
+import type { Sinks } from '../../../../state/sinks/api.ts';
+import { type Activity, mergeActivity, noActivity } from '../activity.ts';
+import type { DirectoryUpdate } from '../directory-calls.ts';
+import { type DirectoryContext, reportRetry } from '../directory-context.ts';
+import { type BackupOrder, type NodeLocation, orderBackups } from './backup-order.ts';
+import { type EncodedUpdates, encodeUpdates } from './held-updates.ts';
+import type { BackupUpdates, HeldValues } from './held-values.ts';
+import type { DeviceMarks } from './update-origin.ts';
+import { devicesPerBatch } from './value-log.ts';
 
 /** Provides the updates of this node's devices that their records do not have yet. */
 export interface UnstoredUpdates {

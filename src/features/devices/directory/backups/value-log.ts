@@ -1,12 +1,12 @@
-import { ClusterError } from '../../../../base/errors.js';
-import { Alarm } from '../../../../base/time/alarm.js';
-import type { DiskSpeed } from '../../../../io/storage/disk-watch.js';
-import type { Durability, Log, Logs, RecordBatch } from '../../../../io/storage/log.js';
-import { RecordCursor } from '../../../../io/storage/machine/record-cursor.js';
-import type { DirectoryWire } from '../device-record.js';
-import type { DirectoryUpdate } from '../directory-calls.js';
-import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import { HeldUpdates } from './held-updates.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { Alarm } from '../../../../base/time/alarm.ts';
+import type { DiskSpeed } from '../../../../io/storage/disk-watch.ts';
+import type { Durability, Log, Logs, RecordBatch } from '../../../../io/storage/log.ts';
+import { RecordCursor } from '../../../../io/storage/machine/record-cursor.ts';
+import type { DirectoryWire } from '../device-record.ts';
+import type { DirectoryUpdate } from '../directory-calls.ts';
+import { type DirectoryContext, reportRetry } from '../directory-context.ts';
+import { HeldUpdates } from './held-updates.ts';
 
 /**
  * A log record. This node holds one set of updates (`HeldUpdates`) for each node that it backs up, and a record changes

@@ -1,4 +1,4 @@
-import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
+import type { SortedPage } from '../../../../base/collections/sorted-pages.ts';
 
 /**
  * Selects the `count` smallest of the names that are added in any order, to fill one page of a device list without

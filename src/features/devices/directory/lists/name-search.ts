@@ -1,10 +1,10 @@
-import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
-import type { TurnBudget } from '../../../../base/time/turn-budget.js';
-import type { ValuePlace } from '../../../../state/placement/api.js';
-import type { OwnedRecords } from '../owned-records.js';
-import { FirstNames } from './first-names.js';
-import type { RecordSieve } from './record-sieve.js';
-import { findIndexAfter } from './sorted-names.js';
+import type { SortedPage } from '../../../../base/collections/sorted-pages.ts';
+import type { TurnBudget } from '../../../../base/time/turn-budget.ts';
+import type { ValuePlace } from '../../../../state/placement/api.ts';
+import type { OwnedRecords } from '../owned-records.ts';
+import { FirstNames } from './first-names.ts';
+import type { RecordSieve } from './record-sieve.ts';
+import { findIndexAfter } from './sorted-names.ts';
 
 /**
  * A search also sorts slots and caches their names for later searches. Sorting takes several times as long as scanning,

@@ -1,11 +1,11 @@
-import { isLabelSelector } from '../../../../cluster/access/scope.js';
-import { findTenant, toClusterName, toOwnName } from '../../../../base/tenant-names.js';
-import { isWellFormed, textToBytes } from '../../../../base/text.js';
-import type { ValuePlace } from '../../../../state/placement/api.js';
-import { isOfTenant, type ScopedQuery } from '../device-info.js';
-import { refToName } from '../device-name.js';
-import { readState } from '../device-record.js';
-import { devicesPerTurn } from '../directory-budget.js';
+import { isLabelSelector } from '../../../../cluster/access/scope.ts';
+import { findTenant, toClusterName, toOwnName } from '../../../../base/tenant-names.ts';
+import { isWellFormed, textToBytes } from '../../../../base/text.ts';
+import type { ValuePlace } from '../../../../state/placement/api.ts';
+import { isOfTenant, type ScopedQuery } from '../device-info.ts';
+import { refToName } from '../device-name.ts';
+import { readState } from '../device-record.ts';
+import { devicesPerTurn } from '../directory-budget.ts';
 
 /** Number of names that cost as much to check as the work on one device. */
 const namesPerDevice = 384;

@@ -1,4 +1,4 @@
-import type { PlacedRole } from '../../../../state/placement/api.js';
+import type { PlacedRole } from '../../../../state/placement/api.ts';
 
 /**
  * Caches the sorted device names of each slot (group of device records) that this node owns, so that the cost of a page

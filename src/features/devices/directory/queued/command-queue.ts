@@ -1,15 +1,15 @@
-import { throwRefusal } from '../../../../cluster/access/usage.js';
-import { after, type CancelTimer } from '../../../../base/clock.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
-import { dueNowMs } from '../../../../base/time/cautious-time.js';
-import type { DeviceCommandOutcome } from '../../api.js';
-import { canBeQueued, failure } from '../command-outcome.js';
-import type { CommandSender } from '../command-sender.js';
-import { storedOutcomesMax, type QueuedCommand } from '../device-record.js';
-import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import { beginNote } from '../note-command.js';
-import type { OwnedRecords } from '../owned-records.js';
+import { throwRefusal } from '../../../../cluster/access/usage.ts';
+import { after, type CancelTimer } from '../../../../base/clock.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.ts';
+import { dueNowMs } from '../../../../base/time/cautious-time.ts';
+import type { DeviceCommandOutcome } from '../../api.ts';
+import { canBeQueued, failure } from '../command-outcome.ts';
+import type { CommandSender } from '../command-sender.ts';
+import { storedOutcomesMax, type QueuedCommand } from '../device-record.ts';
+import { type DirectoryContext, reportRetry } from '../directory-context.ts';
+import { beginNote } from '../note-command.ts';
+import type { OwnedRecords } from '../owned-records.ts';
 
 /** Maximum number of distinct command names in the queue of one device. */
 const queuedMax = 16;

@@ -4,9 +4,9 @@
  * cut out of the MessagePack of a large record before it is decoded, and spliced back in after it is encoded. The
  * stored bytes stay the same.
  */
-import { ByteWriter } from '../../../../base/bytes.js';
-import { MsgpackCursor } from '../../../../io/codec/msgpack-cursor.js';
-import { plainByte } from '../../../../io/codec/msgpack-forms.js';
+import { ByteWriter } from '../../../../base/bytes.ts';
+import { MsgpackCursor } from '../../../../io/codec/msgpack-cursor.ts';
+import { plainByte } from '../../../../io/codec/msgpack-forms.ts';
 
 /** An input or reply that is still encoded. `DirectoryWire.unpack` decodes it. */
 export class PackedValue {

@@ -1,4 +1,4 @@
-import type { DirectoryUpdate } from '../directory-calls.js';
+import type { DirectoryUpdate } from '../directory-calls.ts';
 
 /** The updates of one write. */
 export interface UpdatePart {

@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock } from '../../../../base/clock.js';
-import type { Overlap } from '../../machine/secret-notes.js';
+import { after, type CancelTimer, type Clock } from '../../../../base/clock.ts';
+import type { Overlap } from '../../machine/secret-notes.ts';
 
 /**
  * Maximum number of overlaps that one node tracks. Beyond it, the connections of the oldest are closed early, and can

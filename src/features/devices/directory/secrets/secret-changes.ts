@@ -1,13 +1,13 @@
-import { ClusterError } from '../../../../base/errors.js';
-import type { Secrets } from '../../../../base/secrets.js';
-import { bytesToHex } from '../../../../io/storage/machine/log-id.js';
-import { changeSecrets, findProvisioningRefusal, type SecretChange } from '../../machine/secret-notes.js';
-import type { DeviceRecord } from '../device-record.js';
-import type { Owners } from '../directory-calls.js';
-import type { DirectoryContext } from '../directory-context.js';
-import type { HeldDevices } from '../held-devices.js';
-import type { Holders } from '../holders.js';
-import { openEntry } from '../sealed-secrets.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { Secrets } from '../../../../base/secrets.ts';
+import { bytesToHex } from '../../../../io/storage/machine/log-id.ts';
+import { changeSecrets, findProvisioningRefusal, type SecretChange } from '../../machine/secret-notes.ts';
+import type { DeviceRecord } from '../device-record.ts';
+import type { Owners } from '../directory-calls.ts';
+import type { DirectoryContext } from '../directory-context.ts';
+import type { HeldDevices } from '../held-devices.ts';
+import type { Holders } from '../holders.ts';
+import { openEntry } from '../sealed-secrets.ts';
 
 export interface SecretChangesDeps {
   readonly context: DirectoryContext;

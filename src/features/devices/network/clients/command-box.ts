@@ -1,6 +1,6 @@
-import { ClusterError } from '../../../../base/errors.js';
-import type { Unlisten } from '../../../../base/listeners.js';
-import type { TransportMessage } from '../../api/device.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { Unlisten } from '../../../../base/listeners.ts';
+import type { TransportMessage } from '../../api/device.ts';
 
 /** A queued command. The transport that takes it must settle it. */
 export interface WaitingCommand {

@@ -1,10 +1,10 @@
-import type { Clock } from '../../../../base/clock.js';
-import type { IpRange } from '../../../../base/ip-range.js';
-import { errorText } from '../../../../base/errors.js';
-import { LimitedLog } from '../../../../base/limited-log.js';
-import { Listeners } from '../../../../base/listeners.js';
-import { forkNext, type Random } from '../../../../base/random.js';
-import { within } from '../../../../base/time/waiting.js';
+import type { Clock } from '../../../../base/clock.ts';
+import type { IpRange } from '../../../../base/ip-range.ts';
+import { errorText } from '../../../../base/errors.ts';
+import { LimitedLog } from '../../../../base/limited-log.ts';
+import { Listeners } from '../../../../base/listeners.ts';
+import { forkNext, type Random } from '../../../../base/random.ts';
+import { within } from '../../../../base/time/waiting.ts';
 import type {
   Admission,
   Authenticate,
@@ -12,15 +12,15 @@ import type {
   DeviceClient,
   DeviceProtocol,
   MessageOutcome,
-} from '../../api/device.js';
-import type { Resolved } from '../../../../config/field.js';
-import type { listenerLimits } from '../../listeners/options.js';
-import type { Connection } from '../../../../io/transport/connections.js';
+} from '../../api/device.ts';
+import type { Resolved } from '../../../../config/field.ts';
+import type { listenerLimits } from '../../listeners/options.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
 import {
   type UnauthenticatedConnection,
   UnauthenticatedLimit,
   type UnauthenticatedLimitDeps,
-} from '../../../../io/transport/unauthenticated-limit.js';
+} from '../../../../io/transport/unauthenticated-limit.ts';
 
 /** The settings of a network component. They can change while it runs, so they are read on each use. */
 export interface ComponentSettings extends Resolved<typeof listenerLimits> {

@@ -1,19 +1,19 @@
-import { bytesToBase64 } from '../../../../base/base64.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { textToBytes } from '../../../../base/text.js';
-import type { PeerCertificate } from '../../../../io/transport/connections.js';
+import { bytesToBase64 } from '../../../../base/base64.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import type { PeerCertificate } from '../../../../io/transport/connections.ts';
 import type {
   DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   MessageOutcome,
   TransportMessage,
-} from '../../api/device.js';
-import { ByteWindow } from '../framing/byte-window.js';
-import { lineToMessage, messageToLine, noHeaders } from '../framing/topic-line.js';
-import { type Accept, admitAll, type ComponentContext, isAccepted } from './component-context.js';
-import { IdleTimer } from './idle-timer.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
+} from '../../api/device.ts';
+import { ByteWindow } from '../framing/byte-window.ts';
+import { lineToMessage, messageToLine, noHeaders } from '../framing/topic-line.ts';
+import { type Accept, admitAll, type ComponentContext, isAccepted } from './component-context.ts';
+import { IdleTimer } from './idle-timer.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 
 /** A transport that carries whole frames to and from one peer. */
 export interface FrameTransport {

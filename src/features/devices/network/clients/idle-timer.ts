@@ -1,5 +1,5 @@
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../../base/clock.js';
-import { whenOverdue } from '../../../../base/time/when-overdue.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../../base/clock.ts';
+import { whenOverdue } from '../../../../base/time/when-overdue.ts';
 
 /** An idle timeout that can be extended for each message without creating a new timer. */
 export class IdleTimer {

@@ -1,10 +1,10 @@
-import { type Address, addressToText } from '../../../../base/address.js';
-import { after, type CancelTimer } from '../../../../base/clock.js';
-import { errorText } from '../../../../base/errors.js';
-import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
-import type { Connection, Connections } from '../../../../io/transport/connections.js';
-import type { DisconnectReason, NetworkComponent } from '../../api/device.js';
-import type { Accept, ComponentContext } from './component-context.js';
+import { type Address, addressToText } from '../../../../base/address.ts';
+import { after, type CancelTimer } from '../../../../base/clock.ts';
+import { errorText } from '../../../../base/errors.ts';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.ts';
+import type { Connection, Connections } from '../../../../io/transport/connections.ts';
+import type { DisconnectReason, NetworkComponent } from '../../api/device.ts';
+import type { Accept, ComponentContext } from './component-context.ts';
 
 /** Runs a protocol on a new connection. It must call `onEnd` once, with the reason, when the connection has ended. */
 export type ConnectionHandler = (

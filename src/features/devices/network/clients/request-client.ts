@@ -1,15 +1,15 @@
-import { ClusterError } from '../../../../base/errors.js';
-import type { TurnBudget } from '../../../../base/time/turn-budget.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { TurnBudget } from '../../../../base/time/turn-budget.ts';
 import type {
   DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   MessageOutcome,
   TransportMessage,
-} from '../../api/device.js';
-import { CommandBox } from './command-box.js';
-import { admitAll, type ComponentContext } from './component-context.js';
-import { IdleTimer } from './idle-timer.js';
+} from '../../api/device.ts';
+import { CommandBox } from './command-box.ts';
+import { admitAll, type ComponentContext } from './component-context.ts';
+import { IdleTimer } from './idle-timer.ts';
 
 /** Fixed cost of a message in the budget of an event loop turn, in addition to its payload. */
 const messageOverheadBytes = 512;

@@ -1,10 +1,10 @@
-import { remoteToSource } from '../../../../base/ip-range.js';
-import { textToBytes } from '../../../../base/text.js';
-import { TurnBudget } from '../../../../base/time/turn-budget.js';
-import type { PeerCertificate } from '../../../../io/transport/connections.js';
-import type { Admission, ConnectAttempt } from '../../api/device.js';
-import { type Accept, type ComponentContext, pausedMessage } from './component-context.js';
-import { RequestClient } from './request-client.js';
+import { remoteToSource } from '../../../../base/ip-range.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import { TurnBudget } from '../../../../base/time/turn-budget.ts';
+import type { PeerCertificate } from '../../../../io/transport/connections.ts';
+import type { Admission, ConnectAttempt } from '../../api/device.ts';
+import { type Accept, type ComponentContext, pausedMessage } from './component-context.ts';
+import { RequestClient } from './request-client.ts';
 
 /** The address and the credentials of the sender of a request. */
 export interface Credentials {

@@ -1,6 +1,6 @@
-import type { RequestRoute } from '../../api/device.js';
-import type { ComponentSettings } from './component-context.js';
-import type { Credentials } from './request-clients.js';
+import type { RequestRoute } from '../../api/device.ts';
+import type { ComponentSettings } from './component-context.ts';
+import type { Credentials } from './request-clients.ts';
 
 /**
  * Adds the token or user that the device protocol has found in the path of an HTTP or CoAP request to its credentials.

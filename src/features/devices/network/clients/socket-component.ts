@@ -1,13 +1,13 @@
-import type { Address } from '../../../../base/address.js';
-import { sleep } from '../../../../base/time/waiting.js';
-import type { Connection, Connections } from '../../../../io/transport/connections.js';
-import type { DatagramHandler, Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
-import { throttleDatagrams } from '../../../../io/transport/throttled-datagrams.js';
-import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
-import { deviceReading } from '../../../../io/transport/transport-defaults.js';
-import type { DeviceClient, NetworkComponent } from '../../api/device.js';
-import type { Accept, ComponentContext } from './component-context.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
+import type { Address } from '../../../../base/address.ts';
+import { sleep } from '../../../../base/time/waiting.ts';
+import type { Connection, Connections } from '../../../../io/transport/connections.ts';
+import type { DatagramHandler, Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.ts';
+import { throttleDatagrams } from '../../../../io/transport/throttled-datagrams.ts';
+import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.ts';
+import { deviceReading } from '../../../../io/transport/transport-defaults.ts';
+import type { DeviceClient, NetworkComponent } from '../../api/device.ts';
+import type { Accept, ComponentContext } from './component-context.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 
 /** Serves one transport on accepted connections, and counts them in the counter `connections`. */
 export interface ConnectionService {

@@ -2,10 +2,10 @@
  * Lets CoAP devices send and fetch bodies that do not fit into one datagram. The response codes used here are 2.31
  * (Continue), 4.08 (Request Entity Incomplete) and 4.13 (Request Entity Too Large).
  */
-import type { ComponentContext } from '../clients/component-context.js';
-import { ByteWindow } from '../framing/byte-window.js';
-import { type Block, blockOption, type CoapResponse, numberOption } from './coap-options.js';
-import { RecentMap } from './recent-map.js';
+import type { ComponentContext } from '../clients/component-context.ts';
+import { ByteWindow } from '../framing/byte-window.ts';
+import { type Block, blockOption, type CoapResponse, numberOption } from './coap-options.ts';
+import { RecentMap } from './recent-map.ts';
 
 /** A body that a client fetches block by block. */
 export interface Download {

@@ -3,12 +3,12 @@
  * other 0.xx (the other request methods), 4.01 (Unauthorized) and 5.03 (Service Unavailable).
  */
 import { generate, type Packet, parse, type ParsedPacket } from 'coap-packet';
-import { after, type CancelTimer } from '../../../../base/clock.js';
-import { errorText } from '../../../../base/errors.js';
-import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
-import type { ComponentContext } from '../clients/component-context.js';
-import { type CoapResponse, findBlock } from './coap-options.js';
-import { RecentMap } from './recent-map.js';
+import { after, type CancelTimer } from '../../../../base/clock.ts';
+import { errorText } from '../../../../base/errors.ts';
+import type { DatagramSocket } from '../../../../io/transport/datagrams.ts';
+import type { ComponentContext } from '../clients/component-context.ts';
+import { type CoapResponse, findBlock } from './coap-options.ts';
+import { RecentMap } from './recent-map.ts';
 
 /** Handles a request. It MUST NOT reject. */
 export type ServeCoap = (from: string, request: ParsedPacket) => CoapResponse | Promise<CoapResponse>;

@@ -2,12 +2,12 @@
  * Content negotiation for CoAP devices. A device protocol that reads and writes JSON can also serve devices that use
  * CBOR, and read SenML, because the bodies are converted. Formats are identified by their CoAP Content-Format numbers.
  */
-import { isRecord } from '../../../../config/field-errors.js';
-import { textToBytes } from '../../../../base/text.js';
-import type { TransportMessage } from '../../api/device.js';
-import { valueToCbor } from '../../formats/cbor.js';
-import { findJsonBody } from '../../protocols/payloads.js';
-import { messageToLine } from '../framing/topic-line.js';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import type { TransportMessage } from '../../api/device.ts';
+import { valueToCbor } from '../../formats/cbor.ts';
+import { findJsonBody } from '../../protocols/payloads.ts';
+import { messageToLine } from '../framing/topic-line.ts';
 
 /** The number of `application/octet-stream` in IANA's registry of CoAP Content-Formats. */
 export const octets = 42;

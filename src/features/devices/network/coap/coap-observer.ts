@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../../base/errors.js';
-import type { Unlisten } from '../../../../base/listeners.js';
-import type { CommandBox, CommandWatcher, WaitingCommand } from '../clients/command-box.js';
-import type { ComponentContext } from '../clients/component-context.js';
-import { IdleTimer } from '../clients/idle-timer.js';
-import { transferPauseMs } from './block-transfers.js';
-import type { Confirmation } from './coap-endpoint.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { Unlisten } from '../../../../base/listeners.ts';
+import type { CommandBox, CommandWatcher, WaitingCommand } from '../clients/command-box.ts';
+import type { ComponentContext } from '../clients/component-context.ts';
+import { IdleTimer } from '../clients/idle-timer.ts';
+import { transferPauseMs } from './block-transfers.ts';
+import type { Confirmation } from './coap-endpoint.ts';
 
 export interface ObserverDeps {
   /** The queue in which commands wait for their devices. */

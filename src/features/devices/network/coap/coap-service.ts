@@ -1,17 +1,17 @@
 import type { NamedOption, ParsedPacket } from 'coap-packet';
-import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
-import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.js';
-import type { WaitingCommand } from '../clients/command-box.js';
-import { type Accept, type ComponentContext, isAccepted } from '../clients/component-context.js';
-import type { RequestClient } from '../clients/request-client.js';
-import { type FoundClient, RequestClients } from '../clients/request-clients.js';
-import { withRouteLogin } from '../clients/request-route.js';
-import type { DatagramService } from '../clients/socket-component.js';
-import { noHeaders } from '../framing/topic-line.js';
-import { BlockTransfers } from './block-transfers.js';
-import { CoapEndpoint } from './coap-endpoint.js';
-import { type BodyKind, chooseFormat, findFormat, isReadable, octets, writeBody } from './coap-formats.js';
-import { CoapObserver } from './coap-observer.js';
+import type { DatagramSocket } from '../../../../io/transport/datagrams.ts';
+import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.ts';
+import type { WaitingCommand } from '../clients/command-box.ts';
+import { type Accept, type ComponentContext, isAccepted } from '../clients/component-context.ts';
+import type { RequestClient } from '../clients/request-client.ts';
+import { type FoundClient, RequestClients } from '../clients/request-clients.ts';
+import { withRouteLogin } from '../clients/request-route.ts';
+import type { DatagramService } from '../clients/socket-component.ts';
+import { noHeaders } from '../framing/topic-line.ts';
+import { BlockTransfers } from './block-transfers.ts';
+import { CoapEndpoint } from './coap-endpoint.ts';
+import { type BodyKind, chooseFormat, findFormat, isReadable, octets, writeBody } from './coap-formats.ts';
+import { CoapObserver } from './coap-observer.ts';
 import {
   blockBytesMax,
   blockOption,
@@ -21,7 +21,7 @@ import {
   hasUnknownOption,
   numberOption,
   readStrings,
-} from './coap-options.js';
+} from './coap-options.ts';
 
 interface Request {
   readonly from: string;

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../../base/clock.js';
-import { BoundedMap } from '../../../../base/collections/bounded-map.js';
+import type { Clock } from '../../../../base/clock.ts';
+import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
 
 /** A map whose entries expire after a fixed time. When it is full, it evicts the oldest entry. */
 export class RecentMap<T> {

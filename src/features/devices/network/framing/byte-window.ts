@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../../base/bytes.js';
+import { emptyBytes } from '../../../../base/bytes.ts';
 
 /**
  * A contiguous byte queue: bytes are appended at the end and dropped from the start. It holds no memory while it is

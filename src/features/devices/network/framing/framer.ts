@@ -1,8 +1,8 @@
-import { emptyBytes, sameBytes } from '../../../../base/bytes.js';
-import { errorText } from '../../../../base/errors.js';
-import { textToBytes } from '../../../../base/text.js';
-import type { Framing, LengthField } from '../../api/device.js';
-import { ByteWindow, joinBytes } from './byte-window.js';
+import { emptyBytes, sameBytes } from '../../../../base/bytes.ts';
+import { errorText } from '../../../../base/errors.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import type { Framing, LengthField } from '../../api/device.ts';
+import { ByteWindow, joinBytes } from './byte-window.ts';
 
 /**
  * Splits the TCP byte stream of one device into frames, each of which is one message for its protocol. The end of a

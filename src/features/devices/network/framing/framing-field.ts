@@ -1,5 +1,5 @@
-import { isBytes } from '../../../../base/data.js';
-import { optionError } from '../../../../base/option-checks.js';
+import { isBytes } from '../../../../base/data.ts';
+import { optionError } from '../../../../base/option-checks.ts';
 import {
   boolean,
   bytes,
@@ -11,8 +11,8 @@ import {
   list,
   size,
   text,
-} from '../../../../config/kinds.js';
-import type { Framing } from '../../api/device.js';
+} from '../../../../config/kinds.ts';
+import type { Framing } from '../../api/device.ts';
 
 /** Upper limit on the size of any frame of a device. */
 export const deviceFrameBytesMax = 16_777_216;

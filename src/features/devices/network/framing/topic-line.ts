@@ -1,6 +1,6 @@
-import { sliceToText, textToBytes } from '../../../../base/text.js';
-import type { TransportMessage } from '../../api/device.js';
-import { joinBytes } from './byte-window.js';
+import { sliceToText, textToBytes } from '../../../../base/text.ts';
+import type { TransportMessage } from '../../api/device.ts';
+import { joinBytes } from './byte-window.ts';
 
 /** The headers of transports that have none. */
 export const noHeaders: Readonly<Record<string, string>> = Object.freeze({});

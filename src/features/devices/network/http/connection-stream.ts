@@ -1,8 +1,8 @@
 import { Duplex } from 'node:stream';
-import type { Connection } from '../../../../io/transport/connections.js';
-import type { ComponentContext } from '../clients/component-context.js';
-import { IdleTimer } from '../clients/idle-timer.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
+import type { Connection } from '../../../../io/transport/connections.ts';
+import type { ComponentContext } from '../clients/component-context.ts';
+import { IdleTimer } from '../clients/idle-timer.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 
 /** Wraps a connection as a Node.js stream, so that `node:http` and `ws` also run on the simulated network. */
 export class ConnectionStream extends Duplex {

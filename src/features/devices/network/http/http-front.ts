@@ -1,13 +1,13 @@
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
-import { addressToText } from '../../../../base/address.js';
-import { type IpRange, remoteToHost } from '../../../../base/ip-range.js';
-import { findForwardedHost } from '../../../../io/transport/forwarded-for.js';
-import { throttleRequests } from '../../../../io/transport/throttled-requests.js';
-import type { Connection } from '../../../../io/transport/connections.js';
-import type { ComponentContext } from '../clients/component-context.js';
-import type { Credentials } from '../clients/request-clients.js';
-import { ConnectionStream } from './connection-stream.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
+import { addressToText } from '../../../../base/address.ts';
+import { type IpRange, remoteToHost } from '../../../../base/ip-range.ts';
+import { findForwardedHost } from '../../../../io/transport/forwarded-for.ts';
+import { throttleRequests } from '../../../../io/transport/throttled-requests.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
+import type { ComponentContext } from '../clients/component-context.ts';
+import type { Credentials } from '../clients/request-clients.ts';
+import { ConnectionStream } from './connection-stream.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 
 /** Max pipelined requests of one connection that await their responses. */
 export const pipelinedMax = 64;

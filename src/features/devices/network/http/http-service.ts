@@ -1,24 +1,24 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { emptyBytes } from '../../../../base/bytes.js';
-import { after } from '../../../../base/clock.js';
-import type { Connection } from '../../../../io/transport/connections.js';
-import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.js';
-import { provisionUser } from '../../api/login-pass.js';
+import { emptyBytes } from '../../../../base/bytes.ts';
+import { after } from '../../../../base/clock.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
+import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.ts';
+import { provisionUser } from '../../api/login-pass.ts';
 import {
   type Accept,
   type ComponentContext,
   type ComponentSettings,
   isAccepted,
-} from '../clients/component-context.js';
-import type { RequestClient } from '../clients/request-client.js';
-import { type Credentials, RequestClients } from '../clients/request-clients.js';
-import { withRouteLogin } from '../clients/request-route.js';
-import type { ConnectionService } from '../clients/socket-component.js';
-import { ByteWindow } from '../framing/byte-window.js';
-import { noHeaders } from '../framing/topic-line.js';
-import { ConnectionStream } from './connection-stream.js';
-import { findQuery, HttpFront, pipelinedMax, readCredentials, rejectConnection } from './http-front.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
+} from '../clients/component-context.ts';
+import type { RequestClient } from '../clients/request-client.ts';
+import { type Credentials, RequestClients } from '../clients/request-clients.ts';
+import { withRouteLogin } from '../clients/request-route.ts';
+import type { ConnectionService } from '../clients/socket-component.ts';
+import { ByteWindow } from '../framing/byte-window.ts';
+import { noHeaders } from '../framing/topic-line.ts';
+import { ConnectionStream } from './connection-stream.ts';
+import { findQuery, HttpFront, pipelinedMax, readCredentials, rejectConnection } from './http-front.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 
 /**
  * An object that is passed along with a message, and in which the gateway leaves the response body or the reason for a

@@ -1,19 +1,19 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { ClusterError } from '../../../../base/errors.js';
-import type { Connection } from '../../../../io/transport/connections.js';
-import type { DisconnectReason } from '../../api/device.js';
-import type { Accept, ComponentContext } from '../clients/component-context.js';
-import { FrameClient } from '../clients/frame-client.js';
-import { type Credentials, credentialsToAttempt } from '../clients/request-clients.js';
-import type { ConnectionService } from '../clients/socket-component.js';
-import { ConnectionStream } from './connection-stream.js';
-import { HttpFront, readCredentials, rejectConnection } from './http-front.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
-import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
-import { deviceReading } from '../../../../io/transport/transport-defaults.js';
-import { respondToPings, limitFrames } from '../../../../io/transport/websocket-limits.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
+import type { DisconnectReason } from '../../api/device.ts';
+import type { Accept, ComponentContext } from '../clients/component-context.ts';
+import { FrameClient } from '../clients/frame-client.ts';
+import { type Credentials, credentialsToAttempt } from '../clients/request-clients.ts';
+import type { ConnectionService } from '../clients/socket-component.ts';
+import { ConnectionStream } from './connection-stream.ts';
+import { HttpFront, readCredentials, rejectConnection } from './http-front.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
+import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.ts';
+import { deviceReading } from '../../../../io/transport/transport-defaults.ts';
+import { respondToPings, limitFrames } from '../../../../io/transport/websocket-limits.ts';
 
 /**
  * Serves devices over WebSocket. Each WebSocket message is one frame. A device gets text messages if its last message

@@ -1,4 +1,4 @@
-import { joinBytes } from '../framing/byte-window.js';
+import { joinBytes } from '../framing/byte-window.ts';
 
 /** One request to a unit, which is one Modbus device on a connection. */
 export interface ModbusRequest {

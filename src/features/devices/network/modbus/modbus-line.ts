@@ -1,10 +1,10 @@
-import { emptyBytes, sameBytes } from '../../../../base/bytes.js';
-import { after, type Clock } from '../../../../base/clock.js';
-import { sleep } from '../../../../base/time/waiting.js';
-import { whenOverdue } from '../../../../base/time/when-overdue.js';
-import type { Connection } from '../../../../io/transport/connections.js';
-import { joinBytes } from '../framing/byte-window.js';
-import { modbusFrameBytesMax, type ModbusFrames, type ModbusRequest, rtuFrames, tcpFrames } from './modbus-frames.js';
+import { emptyBytes, sameBytes } from '../../../../base/bytes.ts';
+import { after, type Clock } from '../../../../base/clock.ts';
+import { sleep } from '../../../../base/time/waiting.ts';
+import { whenOverdue } from '../../../../base/time/when-overdue.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
+import { joinBytes } from '../framing/byte-window.ts';
+import { modbusFrameBytesMax, type ModbusFrames, type ModbusRequest, rtuFrames, tcpFrames } from './modbus-frames.ts';
 
 /**
  * A request that failed.

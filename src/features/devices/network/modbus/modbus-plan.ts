@@ -1,6 +1,6 @@
-import type { DeviceRef } from '../../api/device.js';
-import type { LinePlan } from './modbus-line.js';
-import type { RegisterBlock } from './register-table.js';
+import type { DeviceRef } from '../../api/device.ts';
+import type { LinePlan } from './modbus-line.ts';
+import type { RegisterBlock } from './register-table.ts';
 
 /**
  * The Modbus devices (units) behind one connection. A modem dials in to the node and identifies itself by its greeting,

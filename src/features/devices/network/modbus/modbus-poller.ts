@@ -3,9 +3,9 @@
  * one device on a connection, addressed by its unit id. A block is a range of registers that one request reads. A modem
  * is a peer that dials in to the node and names itself by its first bytes, the greeting.
  */
-import { after, type CancelTimer, type MonotonicMs } from '../../../../base/clock.js';
-import { ClusterError } from '../../../../base/errors.js';
-import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../../../base/clock.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.ts';
 import type {
   DisconnectReason,
   DecodedItem,
@@ -13,14 +13,14 @@ import type {
   DeviceClientHandlers,
   DeviceRef,
   TransportMessage,
-} from '../../api/device.js';
-import type { WaitingCommand } from '../clients/command-box.js';
-import type { ComponentContext } from '../clients/component-context.js';
-import { type ModbusFailure, ModbusLine } from './modbus-line.js';
-import type { Modem, ModbusPlan } from './modbus-plan.js';
-import { blankMessage, type ModbusMessage } from './modbus-protocol.js';
-import { type FailedBlock, readBlocks, type Reading } from './read-blocks.js';
-import type { RegisterBlock } from './register-table.js';
+} from '../../api/device.ts';
+import type { WaitingCommand } from '../clients/command-box.ts';
+import type { ComponentContext } from '../clients/component-context.ts';
+import { type ModbusFailure, ModbusLine } from './modbus-line.ts';
+import type { Modem, ModbusPlan } from './modbus-plan.ts';
+import { blankMessage, type ModbusMessage } from './modbus-protocol.ts';
+import { type FailedBlock, readBlocks, type Reading } from './read-blocks.ts';
+import type { RegisterBlock } from './register-table.ts';
 
 export interface PollerOptions {
   readonly plan: ModbusPlan;

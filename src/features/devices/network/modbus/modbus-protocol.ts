@@ -1,8 +1,8 @@
-import { emptyBytes } from '../../../../base/bytes.js';
-import type { DecodedItem, DeviceCommand, DeviceProtocol, DeviceRef, TransportMessage } from '../../api/device.js';
-import { noHeaders } from '../framing/topic-line.js';
-import { type RegisterBlock, registersToBlocks } from './register-table.js';
-import { type Register, valueToRequest } from './register-values.js';
+import { emptyBytes } from '../../../../base/bytes.ts';
+import type { DecodedItem, DeviceCommand, DeviceProtocol, DeviceRef, TransportMessage } from '../../api/device.ts';
+import { noHeaders } from '../framing/topic-line.ts';
+import { type RegisterBlock, registersToBlocks } from './register-table.ts';
+import { type Register, valueToRequest } from './register-values.ts';
 
 /** The requests of one command. After a write, the registers are read again. */
 export interface ModbusJob {

@@ -1,14 +1,14 @@
-import { emptyBytes, sameBytes } from '../../../../base/bytes.js';
-import { after } from '../../../../base/clock.js';
-import { bytesToText } from '../../../../base/text.js';
-import { whenOverdue } from '../../../../base/time/when-overdue.js';
-import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
-import { type Accept, admitAll, type ComponentContext, pausedMessage } from '../clients/component-context.js';
-import type { ConnectionService } from '../clients/socket-component.js';
-import { joinBytes } from '../framing/byte-window.js';
-import { greetingBytesMax, type Modem, type ModbusPlan } from './modbus-plan.js';
-import { ModbusPoller } from './modbus-poller.js';
+import { emptyBytes, sameBytes } from '../../../../base/bytes.ts';
+import { after } from '../../../../base/clock.ts';
+import { bytesToText } from '../../../../base/text.ts';
+import { whenOverdue } from '../../../../base/time/when-overdue.ts';
+import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
+import { type Accept, admitAll, type ComponentContext, pausedMessage } from '../clients/component-context.ts';
+import type { ConnectionService } from '../clients/socket-component.ts';
+import { joinBytes } from '../framing/byte-window.ts';
+import { greetingBytesMax, type Modem, type ModbusPlan } from './modbus-plan.ts';
+import { ModbusPoller } from './modbus-poller.ts';
 
 /**
  * Serves Modbus modems, such as cellular ones, which dial in to the node instead of being dialed. A modem is identified

@@ -1,6 +1,6 @@
-import type { ModbusFailure } from './modbus-line.js';
-import { type RegisterBlock, splitBlock } from './register-table.js';
-import { hasBits, readValue } from './register-values.js';
+import type { ModbusFailure } from './modbus-line.ts';
+import { type RegisterBlock, splitBlock } from './register-table.ts';
+import { hasBits, readValue } from './register-values.ts';
 
 /** A block that could not be read. */
 export interface FailedBlock extends ModbusFailure {

@@ -1,4 +1,4 @@
-import { bytesToText, textToBytes } from '../../../../base/text.js';
+import { bytesToText, textToBytes } from '../../../../base/text.ts';
 
 /** The four tables of a Modbus device. */
 export type ModbusArea = 'coil' | 'discrete' | 'holding' | 'input';

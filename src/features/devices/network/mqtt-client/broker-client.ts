@@ -1,7 +1,7 @@
-import { ClusterError, errorText } from '../../../../base/errors.js';
-import { type ClientLogin, describeServerCode } from '../../../../io/mqtt/machine/client/client-packets.js';
-import type { PublishPacket, WillFields } from '../../../../io/mqtt/machine/packets.js';
-import type { Connection } from '../../../../io/transport/connections.js';
+import { ClusterError, errorText } from '../../../../base/errors.ts';
+import { type ClientLogin, describeServerCode } from '../../../../io/mqtt/machine/client/client-packets.ts';
+import type { PublishPacket, WillFields } from '../../../../io/mqtt/machine/packets.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
 import type {
   DisconnectReason,
   DeviceClient,
@@ -9,12 +9,12 @@ import type {
   HostState,
   MessageOutcome,
   TransportMessage,
-} from '../../api/device.js';
-import type { WaitingCommand } from '../clients/command-box.js';
-import type { Accept, ComponentContext } from '../clients/component-context.js';
-import { noHeaders } from '../framing/topic-line.js';
-import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
-import { RetainedReader } from './retained-reader.js';
+} from '../../api/device.ts';
+import type { WaitingCommand } from '../clients/command-box.ts';
+import type { Accept, ComponentContext } from '../clients/component-context.ts';
+import { noHeaders } from '../framing/topic-line.ts';
+import { ClientConnection } from '../../../../io/mqtt/client-connection.ts';
+import { RetainedReader } from './retained-reader.ts';
 
 export interface BrokerClientOptions {
   readonly login: ClientLogin;

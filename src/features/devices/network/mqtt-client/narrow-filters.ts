@@ -1,4 +1,4 @@
-import { filtersOverlap, findTopicError } from '../../../../io/mqtt/machine/topic-filter.js';
+import { filtersOverlap, findTopicError } from '../../../../io/mqtt/machine/topic-filter.ts';
 
 /**
  * Generates narrow topic filters, with which `RetainedReader` finds the retained messages that an external broker has

@@ -3,15 +3,15 @@
  * messages describe the devices and their states, so a device may stay unknown if one is lost. The owner starts the
  * reader when it has received so many that the broker may have dropped some.
  */
-import { after, type CancelTimer } from '../../../../base/clock.js';
-import { errorText } from '../../../../base/errors.js';
-import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
-import type { ClientLogin } from '../../../../io/mqtt/machine/client/client-packets.js';
-import type { PublishPacket } from '../../../../io/mqtt/machine/packets.js';
-import { parseFilter } from '../../../../io/mqtt/machine/topic-filter.js';
-import type { Connection } from '../../../../io/transport/connections.js';
-import type { ComponentContext } from '../clients/component-context.js';
-import { limitFilter, NarrowFilters } from './narrow-filters.js';
+import { after, type CancelTimer } from '../../../../base/clock.ts';
+import { errorText } from '../../../../base/errors.ts';
+import { ClientConnection } from '../../../../io/mqtt/client-connection.ts';
+import type { ClientLogin } from '../../../../io/mqtt/machine/client/client-packets.ts';
+import type { PublishPacket } from '../../../../io/mqtt/machine/packets.ts';
+import { parseFilter } from '../../../../io/mqtt/machine/topic-filter.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
+import type { ComponentContext } from '../clients/component-context.ts';
+import { limitFilter, NarrowFilters } from './narrow-filters.ts';
 
 /** The login, filters and callbacks of the main connection. */
 export interface RetainedReaderOptions {

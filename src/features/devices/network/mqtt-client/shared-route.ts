@@ -1,15 +1,15 @@
-import { isBytes } from '../../../../base/data.js';
-import { ClusterError, readField } from '../../../../base/errors.js';
-import { topicSegment } from '../../../../base/topic.js';
-import type { BusApi } from '../../../../cluster/bus/api.js';
+import { isBytes } from '../../../../base/data.ts';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import { topicSegment } from '../../../../base/topic.ts';
+import type { BusApi } from '../../../../cluster/bus/api.ts';
 import type {
   DeviceClient,
   DeviceClientHandlers,
   DeviceProtocol,
   MessageOutcome,
   TransportMessage,
-} from '../../api/device.js';
-import { noHeaders } from '../framing/topic-line.js';
+} from '../../api/device.ts';
+import { noHeaders } from '../framing/topic-line.ts';
 
 export interface SharedRouteOptions {
   readonly bus: BusApi;

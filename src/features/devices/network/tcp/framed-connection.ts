@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../../base/errors.js';
-import type { Connection } from '../../../../io/transport/connections.js';
-import type { DisconnectReason, Framing } from '../../api/device.js';
-import type { ComponentContext } from '../clients/component-context.js';
-import { FrameClient } from '../clients/frame-client.js';
-import { Framer } from '../framing/framer.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { Connection } from '../../../../io/transport/connections.ts';
+import type { DisconnectReason, Framing } from '../../api/device.ts';
+import type { ComponentContext } from '../clients/component-context.ts';
+import { FrameClient } from '../clients/frame-client.ts';
+import { Framer } from '../framing/framer.ts';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 
 export interface FramedOptions {
   readonly framing: Framing;

@@ -1,8 +1,8 @@
-import type { Framing } from '../../api/device.js';
-import { type Accept, type ComponentContext, pausedMessage } from '../clients/component-context.js';
-import type { FrameClient } from '../clients/frame-client.js';
-import type { ConnectionService } from '../clients/socket-component.js';
-import { frameConnection } from './framed-connection.js';
+import type { Framing } from '../../api/device.ts';
+import { type Accept, type ComponentContext, pausedMessage } from '../clients/component-context.ts';
+import type { FrameClient } from '../clients/frame-client.ts';
+import type { ConnectionService } from '../clients/socket-component.ts';
+import { frameConnection } from './framed-connection.ts';
 
 /** Serves devices that connect by TCP or TLS. */
 export function createTcpService(context: ComponentContext, accept: Accept, framing: Framing): ConnectionService {

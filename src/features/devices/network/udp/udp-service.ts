@@ -1,9 +1,9 @@
-import { ClusterError } from '../../../../base/errors.js';
-import { datagramBytesMax } from '../../../../base/limits.js';
-import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
-import { type Accept, type ComponentContext, pausedMessage } from '../clients/component-context.js';
-import { FrameClient } from '../clients/frame-client.js';
-import type { DatagramService } from '../clients/socket-component.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { datagramBytesMax } from '../../../../base/limits.ts';
+import type { DatagramSocket } from '../../../../io/transport/datagrams.ts';
+import { type Accept, type ComponentContext, pausedMessage } from '../clients/component-context.ts';
+import { FrameClient } from '../clients/frame-client.ts';
+import type { DatagramService } from '../clients/socket-component.ts';
 
 /** Serves devices that send one frame in each datagram. Commands go to the address of a device's latest message. */
 export function createUdpService(context: ComponentContext, accept: Accept, socket: DatagramSocket): DatagramService {

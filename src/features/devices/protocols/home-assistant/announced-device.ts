@@ -1,4 +1,4 @@
-import type { Binding } from './discovery.js';
+import type { Binding } from './discovery.ts';
 
 /**
  * What Home Assistant's MQTT discovery has announced about one device. It derives the names of the device's properties

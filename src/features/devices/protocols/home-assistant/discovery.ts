@@ -4,12 +4,12 @@
  * as `sensor` or `light`) and an object id. The result is a list of bindings, by which `HomeAssistantProtocol` decodes
  * states and encodes commands.
  */
-import { isRecord } from '../../../../config/field-errors.js';
-import { findOwn } from '../../models/document-field.js';
-import { isName } from '../payloads.js';
-import { type Config, EntityValues } from './entity-values.js';
-import { toText } from './jinja/values.js';
-import type { ValueTemplate } from './value-template.js';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { findOwn } from '../../models/document-field.ts';
+import { isName } from '../payloads.ts';
+import { type Config, EntityValues } from './entity-values.ts';
+import { toText } from './jinja/values.ts';
+import type { ValueTemplate } from './value-template.ts';
 
 /**
  * One use of a topic by an entity. `convert` encodes the payload of a command, and decodes the payload for the other

@@ -1,10 +1,10 @@
-import { isRecord } from '../../../../config/field-errors.js';
-import { findNumber } from '../../../../config/read-leaf.js';
-import { ClusterError, withoutCode } from '../../../../base/errors.js';
-import { findOwn } from '../../models/document-field.js';
-import { findJson } from '../payloads.js';
-import { toText } from './jinja/values.js';
-import { compileTemplate, type ValueTemplate } from './value-template.js';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { findNumber } from '../../../../config/read-leaf.ts';
+import { ClusterError, withoutCode } from '../../../../base/errors.ts';
+import { findOwn } from '../../models/document-field.ts';
+import { findJson } from '../payloads.ts';
+import { toText } from './jinja/values.ts';
+import { compileTemplate, type ValueTemplate } from './value-template.ts';
 
 /** The configuration of an entity, with abbreviated keys expanded. */
 export type Config = Readonly<Record<string, unknown>>;

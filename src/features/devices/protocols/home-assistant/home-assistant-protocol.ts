@@ -3,11 +3,11 @@
  * announces one or more entities. An entity is one function of a device, such as a sensor or a switch, with its topics
  * and the templates for their payloads.
  */
-import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../../config/field-errors.js';
-import { ClusterError, withoutCode } from '../../../../base/errors.js';
-import { describeGiven } from '../../../../base/option-checks.js';
-import { bytesToText, textToBytes } from '../../../../base/text.js';
+import type { TopicOwner } from '../../../../cluster/access/topic-owners.ts';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { ClusterError, withoutCode } from '../../../../base/errors.ts';
+import { describeGiven } from '../../../../base/option-checks.ts';
+import { bytesToText, textToBytes } from '../../../../base/text.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -19,12 +19,12 @@ import type {
   EncodedCommand,
   RetainedWish,
   TransportMessage,
-} from '../../api/device.js';
-import { findJson, payloadError, valueToPayload } from '../payloads.js';
-import { AnnouncedDevice } from './announced-device.js';
-import { type Binding, type Discovery, readDiscovery } from './discovery.js';
-import { type LastPayload, LastPayloads } from './last-payloads.js';
-import { StateReading } from './state-reading.js';
+} from '../../api/device.ts';
+import { findJson, payloadError, valueToPayload } from '../payloads.ts';
+import { AnnouncedDevice } from './announced-device.ts';
+import { type Binding, type Discovery, readDiscovery } from './discovery.ts';
+import { type LastPayload, LastPayloads } from './last-payloads.ts';
+import { StateReading } from './state-reading.ts';
 
 /** A parsed discovery message, with its raw payload and the connection on which it arrived. */
 interface Announcement extends Discovery {

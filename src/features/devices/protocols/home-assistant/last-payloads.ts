@@ -1,4 +1,4 @@
-import type { DeviceClient } from '../../api/device.js';
+import type { DeviceClient } from '../../api/device.ts';
 
 /** A cached message that an entity can decode later. */
 export interface LastPayload {

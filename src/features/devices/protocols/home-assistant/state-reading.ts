@@ -1,10 +1,10 @@
-import { ClusterError, withoutCode } from '../../../../base/errors.js';
-import type { DecodedItem, DeviceOrigin } from '../../api/device.js';
-import { findJson } from '../payloads.js';
-import type { AnnouncedDevice } from './announced-device.js';
-import type { Binding } from './discovery.js';
-import type { LastPayload } from './last-payloads.js';
-import type { TemplateInput } from './value-template.js';
+import { ClusterError, withoutCode } from '../../../../base/errors.ts';
+import type { DecodedItem, DeviceOrigin } from '../../api/device.ts';
+import { findJson } from '../payloads.ts';
+import type { AnnouncedDevice } from './announced-device.ts';
+import type { Binding } from './discovery.ts';
+import type { LastPayload } from './last-payloads.ts';
+import type { TemplateInput } from './value-template.ts';
 
 /** Bindings whose template is failing. It tends to fail for every message, so only the first failure is reported. */
 const failingBindings = new WeakSet<Binding>();

@@ -3,10 +3,10 @@
  * `{{ value_json.temperature }}`, which extract a value from a payload or build the payload of a command. Work is
  * counted in steps, and limited by a budget, so that no template can block the node.
  */
-import { BoundedMap } from '../../../../base/collections/bounded-map.js';
-import { readStatements } from './jinja/statements.js';
-import { splitTemplate } from './jinja/tokens.js';
-import { failure, Run, toText, unsupported } from './jinja/values.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
+import { readStatements } from './jinja/statements.ts';
+import { splitTemplate } from './jinja/tokens.ts';
+import { failure, Run, toText, unsupported } from './jinja/values.ts';
 
 /** The variables and limits with which a template is evaluated. */
 export interface TemplateInput {

@@ -1,7 +1,7 @@
-import { ClusterError } from '../../../../base/errors.js';
-import { textToBytes } from '../../../../base/text.js';
-import { hasFields } from '../../../../base/value-paths.js';
-import type { DeviceMessage, DeviceOrigin, ValueQuality } from '../../api/device.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import { hasFields } from '../../../../base/value-paths.ts';
+import type { DeviceMessage, DeviceOrigin, ValueQuality } from '../../api/device.ts';
 import {
   addQuality,
   findMetricName,
@@ -12,8 +12,8 @@ import {
   payloadFields,
   readMetricValue,
   writeMetricValue,
-} from './metric-values.js';
-import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
+} from './metric-values.ts';
+import { type WireInteger, type WireMessage, writeField } from './protobuf.ts';
 
 /** A metric as a birth message has declared it. */
 export interface KnownMetric extends MetricShape {

@@ -3,10 +3,10 @@
  * named value of a device. A template is a metric with members, like a struct, and a data set is a table. A birth is
  * the message in which a device declares its metrics and their types.
  */
-import { isBytes } from '../../../../base/data.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { bytesToText, textToBytes } from '../../../../base/text.js';
-import type { ValueQuality } from '../../api/device.js';
+import { isBytes } from '../../../../base/data.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../../../base/text.ts';
+import type { ValueQuality } from '../../api/device.ts';
 import {
   malformedError,
   fieldsMax,
@@ -16,7 +16,7 @@ import {
   wireTypes,
   writeField,
   writeFloat,
-} from './protobuf.js';
+} from './protobuf.ts';
 
 /** Field numbers of a payload (Sparkplug 3.0, 6.4.1). */
 export const payloadFields = { timestamp: 1, metrics: 2, seq: 3, uuid: 4, body: 5 } as const;

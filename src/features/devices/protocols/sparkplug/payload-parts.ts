@@ -4,11 +4,11 @@
  * `read` to continue.
  */
 import { unzipSync } from 'node:zlib';
-import { ClusterError, readField, withoutCode } from '../../../../base/errors.js';
-import type { Decoded, DecodedItem, DeviceRef } from '../../api/device.js';
-import { payloadError } from '../payloads.js';
-import { payloadFields } from './metric-values.js';
-import { WireMessage } from './protobuf.js';
+import { ClusterError, readField, withoutCode } from '../../../../base/errors.ts';
+import type { Decoded, DecodedItem, DeviceRef } from '../../api/device.ts';
+import { payloadError } from '../payloads.ts';
+import { payloadFields } from './metric-values.ts';
+import { WireMessage } from './protobuf.ts';
 
 /**
  * Decoding that can span several callbacks. Each `yield` emits the items of one step, and lets the node do other work.

@@ -1,5 +1,5 @@
-import { ClusterError } from '../../../../base/errors.js';
-import { sliceToText } from '../../../../base/text.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { sliceToText } from '../../../../base/text.ts';
 
 /** A variable-length integer. It is a `bigint` only if a number cannot hold it. */
 export type WireInteger = number | bigint;

@@ -3,12 +3,12 @@
  * values) for itself and for the devices behind it. It is unrelated to the edges of scalebus. Message types begin with
  * N for the edge node and with D for a device, as in NBIRTH, DDATA and NDEATH.
  */
-import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../../config/field-errors.js';
-import { ClusterError, readField } from '../../../../base/errors.js';
-import { describeGiven, optionError } from '../../../../base/option-checks.js';
-import { textToBytes } from '../../../../base/text.js';
-import { filtersOverlap } from '../../../../io/mqtt/machine/topic-filter.js';
+import type { TopicOwner } from '../../../../cluster/access/topic-owners.ts';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import { describeGiven, optionError } from '../../../../base/option-checks.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import { filtersOverlap } from '../../../../io/mqtt/machine/topic-filter.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -21,12 +21,12 @@ import type {
   EncodedCommand,
   HostState,
   TransportMessage,
-} from '../../api/device.js';
-import { findJsonBody, isName, payloadError } from '../payloads.js';
-import { Birth, writeMetric } from './birth.js';
-import { dataTypes, findMetricName, payloadFields, readMetricValue } from './metric-values.js';
-import { openPayload, readInParts, runSteps, type Steps } from './payload-parts.js';
-import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
+} from '../../api/device.ts';
+import { findJsonBody, isName, payloadError } from '../payloads.ts';
+import { Birth, writeMetric } from './birth.ts';
+import { dataTypes, findMetricName, payloadFields, readMetricValue } from './metric-values.ts';
+import { openPayload, readInParts, runSteps, type Steps } from './payload-parts.ts';
+import { type WireInteger, type WireMessage, writeField } from './protobuf.ts';
 
 /** The edge nodes of one connection, by `group/node`. */
 interface ConnectionState {

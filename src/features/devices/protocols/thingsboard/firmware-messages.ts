@@ -3,12 +3,12 @@
  * the server sets for it, and then requests the file in chunks. Each request is decoded into a `more` item: the gateway
  * fetches what `needs` describes, and `read` builds the response. A chunk size of 0 means the whole file.
  */
-import { bytesToText, textToBytes } from '../../../../base/text.js';
-import { readField } from '../../../../base/errors.js';
-import type { FirmwareMetadata } from '../../api/service-requests.js';
-import type { Decoded, DeviceClient, DeviceRef, DirectoryAnswer, TransportMessage } from '../../api/device.js';
-import { findJsonBody, payloadError } from '../payloads.js';
-import type { Body } from './thingsboard-payloads.js';
+import { bytesToText, textToBytes } from '../../../../base/text.ts';
+import { readField } from '../../../../base/errors.ts';
+import type { FirmwareMetadata } from '../../api/service-requests.ts';
+import type { Decoded, DeviceClient, DeviceRef, DirectoryAnswer, TransportMessage } from '../../api/device.ts';
+import { findJsonBody, payloadError } from '../payloads.ts';
+import type { Body } from './thingsboard-payloads.ts';
 
 /** The topic of a download by HTTP or CoAP. Its payload is JSON with `title`, `version`, `offset` and `length`. */
 export const downloadTopic = 'v2/fw/request/download';

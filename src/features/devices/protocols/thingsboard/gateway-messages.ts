@@ -1,10 +1,10 @@
-import { isRecord } from '../../../../config/field-errors.js';
-import { textToBytes } from '../../../../base/text.js';
-import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.js';
-import { ChildProducts } from '../child-products.js';
-import { isName, payloadError, withErrors } from '../payloads.js';
-import { toSharedAttributes } from './firmware-messages.js';
-import { type Body, findKeys, findReports, pickKeys, reportsMax } from './thingsboard-payloads.js';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.ts';
+import { ChildProducts } from '../child-products.ts';
+import { isName, payloadError, withErrors } from '../payloads.ts';
+import { toSharedAttributes } from './firmware-messages.ts';
+import { type Body, findKeys, findReports, pickKeys, reportsMax } from './thingsboard-payloads.ts';
 
 /** Product of the devices that do not specify one. */
 export const defaultProduct = 'thingsboard';

@@ -1,10 +1,10 @@
-import { isRecord } from '../../../../config/field-errors.js';
-import { textToBytes } from '../../../../base/text.js';
-import type { Decoded, DirectoryAnswer } from '../../api/device.js';
-import { provisionUser } from '../../api/login-pass.js';
-import { isName, payloadError } from '../payloads.js';
-import { defaultProduct } from './gateway-messages.js';
-import { findLooseJson } from './thingsboard-payloads.js';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import type { Decoded, DirectoryAnswer } from '../../api/device.ts';
+import { provisionUser } from '../../api/login-pass.ts';
+import { isName, payloadError } from '../payloads.ts';
+import { defaultProduct } from './gateway-messages.ts';
+import { findLooseJson } from './thingsboard-payloads.ts';
 
 /** Maximum size of a provisioning request. It is small, because unauthenticated clients send it. */
 const requestBytesMax = 8192;

@@ -1,9 +1,9 @@
-import { isRecord } from '../../../../config/field-errors.js';
-import { findNumber } from '../../../../config/read-leaf.js';
-import { bytesToText } from '../../../../base/text.js';
-import { findIsoTimeMs } from '../../../../base/time/epoch.js';
-import type { DecodedItem, DeviceOrigin } from '../../api/device.js';
-import { findJson } from '../payloads.js';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { findNumber } from '../../../../config/read-leaf.ts';
+import { bytesToText } from '../../../../base/text.ts';
+import { findIsoTimeMs } from '../../../../base/time/epoch.ts';
+import type { DecodedItem, DeviceOrigin } from '../../api/device.ts';
+import { findJson } from '../payloads.ts';
 
 /** The fields of a JSON object. */
 export type Body = Readonly<Record<string, unknown>>;

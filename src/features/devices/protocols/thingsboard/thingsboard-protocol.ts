@@ -1,7 +1,7 @@
-import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../../config/field-errors.js';
-import { emptyBytes } from '../../../../base/bytes.js';
-import { bytesToText } from '../../../../base/text.js';
+import type { TopicOwner } from '../../../../cluster/access/topic-owners.ts';
+import { isRecord } from '../../../../config/field-errors.ts';
+import { emptyBytes } from '../../../../base/bytes.ts';
+import { bytesToText } from '../../../../base/text.ts';
 import type {
   Decoded,
   DecodedItem,
@@ -14,13 +14,13 @@ import type {
   EncodedCommand,
   RequestRoute,
   TransportMessage,
-} from '../../api/device.js';
-import { findName, nameToRef } from '../../directory/device-name.js';
-import { isName, payloadError, valueToPayload } from '../payloads.js';
-import { FirmwareMessages, toSharedAttributes } from './firmware-messages.js';
-import { respondWith, gatewayBase, GatewayMessages, defaultProduct } from './gateway-messages.js';
-import { decodeProvision } from './provision-messages.js';
-import { type Body, findKeys, findLooseJson, findReports, pickKeys } from './thingsboard-payloads.js';
+} from '../../api/device.ts';
+import { findName, nameToRef } from '../../directory/device-name.ts';
+import { isName, payloadError, valueToPayload } from '../payloads.ts';
+import { FirmwareMessages, toSharedAttributes } from './firmware-messages.ts';
+import { respondWith, gatewayBase, GatewayMessages, defaultProduct } from './gateway-messages.ts';
+import { decodeProvision } from './provision-messages.ts';
+import { type Body, findKeys, findLooseJson, findReports, pickKeys } from './thingsboard-payloads.ts';
 import {
   type DeviceTopic,
   findDeviceTopic,
@@ -29,7 +29,7 @@ import {
   longForm,
   provisionTopic,
   type TopicForm,
-} from './thingsboard-topics.js';
+} from './thingsboard-topics.ts';
 
 /**
  * The protocol of the IoT platform ThingsBoard, with JSON payloads, so that its devices can connect unchanged. It

@@ -1,6 +1,6 @@
-import { textToBytes } from '../../../../base/text.js';
-import type { DeviceRequest, RequestRoute } from '../../api/device.js';
-import { downloadTopic } from './firmware-messages.js';
+import { textToBytes } from '../../../../base/text.ts';
+import type { DeviceRequest, RequestRoute } from '../../api/device.ts';
+import { downloadTopic } from './firmware-messages.ts';
 
 /**
  * The MQTT topics of ThingsBoard's device API in one of its forms: long, as in `v1/devices/me/telemetry`, or short, as

@@ -3,15 +3,15 @@
  * password logs in with the shared secret of its product to get one. An order is the `firmware` command that tells it
  * to update.
  */
-import { readField } from '../../../../base/errors.js';
-import { toJson } from '../../../../base/plain-json.js';
-import { drawUnit, type Random } from '../../../../base/random.js';
-import { bytesToText } from '../../../../base/text.js';
-import { retryDelayMs } from '../../../../base/time/backoff.js';
-import type { FirmwareOrder } from '../../api/firmware-order.js';
-import type { DeviceBehavior, DevicePlan, Moment, SimulatedEvent, SimulatedFailure } from './device-plan.js';
-import { DeviceUpdate, findOrder, type UpdateEffects, type UpdateProgress } from './device-update.js';
-import { DeviceValues, type Outcome } from './device-values.js';
+import { readField } from '../../../../base/errors.ts';
+import { toJson } from '../../../../base/plain-json.ts';
+import { drawUnit, type Random } from '../../../../base/random.ts';
+import { bytesToText } from '../../../../base/text.ts';
+import { retryDelayMs } from '../../../../base/time/backoff.ts';
+import type { FirmwareOrder } from '../../api/firmware-order.ts';
+import type { DeviceBehavior, DevicePlan, Moment, SimulatedEvent, SimulatedFailure } from './device-plan.ts';
+import { DeviceUpdate, findOrder, type UpdateEffects, type UpdateProgress } from './device-update.ts';
+import { DeviceValues, type Outcome } from './device-values.ts';
 
 /** Settings that differ between the devices of a simulation. */
 export interface DeviceTraits {

@@ -1,4 +1,4 @@
-import type { ProductModel } from '../../api/product.js';
+import type { ProductModel } from '../../api/product.ts';
 
 /**
  * An operation that fails on the failing devices: `update` does not install, and `write` and `command` reply with an

@@ -1,8 +1,8 @@
-import { readField } from '../../../../base/errors.js';
-import type { Random } from '../../../../base/random.js';
-import { retryDelayMs } from '../../../../base/time/backoff.js';
-import type { FirmwareOrder } from '../../api/firmware-order.js';
-import type { DevicePlan, RunningHash } from './device-plan.js';
+import { readField } from '../../../../base/errors.ts';
+import type { Random } from '../../../../base/random.ts';
+import { retryDelayMs } from '../../../../base/time/backoff.ts';
+import type { FirmwareOrder } from '../../api/firmware-order.ts';
+import type { DevicePlan, RunningHash } from './device-plan.ts';
 
 /** The data of the event `firmware`. */
 export type UpdateProgress =

@@ -1,8 +1,8 @@
-import { ClusterError, errorText, withoutCode } from '../../../../base/errors.js';
-import { findRandom, type Random } from '../../../../base/random.js';
-import type { ValueModel } from '../../api/product.js';
-import { type DeviceBehavior, type DevicePlan, isTopicLevel, type Moment } from './device-plan.js';
-import { acceptsPlain, drawValue, driftValue } from './plausible-values.js';
+import { ClusterError, errorText, withoutCode } from '../../../../base/errors.ts';
+import { findRandom, type Random } from '../../../../base/random.ts';
+import type { ValueModel } from '../../api/product.ts';
+import { type DeviceBehavior, type DevicePlan, isTopicLevel, type Moment } from './device-plan.ts';
+import { acceptsPlain, drawValue, driftValue } from './plausible-values.ts';
 
 /** The reply to a command, without its id. */
 export type Outcome = { readonly output?: unknown } | { readonly error: string };

@@ -2,8 +2,8 @@
  * Generates realistic values for simulated devices from the model of their product. A number starts within a range that
  * is typical for its unit or name, such as 18 to 26 for a temperature, and then drifts slowly within it.
  */
-import { drawUnit, findRandom, type Random } from '../../../../base/random.js';
-import type { ValueModel } from '../../api/product.js';
+import { drawUnit, findRandom, type Random } from '../../../../base/random.ts';
+import type { ValueModel } from '../../api/product.ts';
 
 /** Inputs for generating values. */
 export interface ValueSource {

@@ -1,7 +1,7 @@
-import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
-import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { countSteps, type Sliced } from '../../../../base/time/slices.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';
+import { sortInSlices } from '../../../../base/collections/sort-in-slices.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { countSteps, type Sliced } from '../../../../base/time/slices.ts';
 
 const namesPerBlock = 1000;
 const nameBytesMax = 65_536;

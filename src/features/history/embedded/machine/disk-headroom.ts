@@ -1,4 +1,4 @@
-import type { DiskHeadroom } from '../../../../io/storage/disk-watch.js';
+import type { DiskHeadroom } from '../../../../io/storage/disk-watch.ts';
 
 /** The free disk space of a node that has one of a history's streams. */
 export interface NodeHeadroom extends DiskHeadroom {

@@ -2,8 +2,8 @@
  * The notes with which a query result of an embedded history explains to the user what may be missing from it. A gap is
  * a time range for which data was not recorded, was lost or was left out.
  */
-import { timeToText } from '../../../../base/date-text.js';
-import { dayMs, dayOf, type HistoryGap } from './manifest.js';
+import { timeToText } from '../../../../base/date-text.ts';
+import { dayMs, dayOf, type HistoryGap } from './manifest.ts';
 
 const notesMax = 10;
 const reasonMessages: Readonly<Record<HistoryGap['reason'], string>> = {

@@ -13,8 +13,8 @@
  * - An *erasure* copies all tables, so that no file retains data of removed devices.
  * - A *commit* stores a new manifest, which lists all tables.
  */
-import { ClusterError, readField } from '../../../../base/errors.js';
-import type { LastTimes } from '../../intake/own-times.js';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import type { LastTimes } from '../../intake/own-times.ts';
 
 /** Length of a day. Blocks are keyed by UTC days since 1970. */
 export const dayMs = 86_400_000;

@@ -3,9 +3,9 @@
  * encoded data of one key: a day and a device. A *page* is a stream record with several blocks. A table is a series of
  * pages in key order, and its *index* lists them.
  */
-import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { type BlockKey, compareKeys, dayMs } from './manifest.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { type BlockKey, compareKeys, dayMs } from './manifest.ts';
 
 /** Encoded data of one key. Consecutive blocks with the same key are in time order. */
 export interface Block extends BlockKey {

@@ -17,7 +17,7 @@
  * Up to `runningMax` jobs run concurrently, never on the same table. At most one of them settles or works on settled
  * tables.
  */
-import { dayOf, type Manifest, noDay, type Shelf, shelves, type Table, tablesToRuns } from './manifest.js';
+import { dayOf, type Manifest, noDay, type Shelf, shelves, type Table, tablesToRuns } from './manifest.ts';
 
 /** How long a history retains raw readings and hourly summaries. Both may be `Infinity`. */
 export interface HistoryRetention {

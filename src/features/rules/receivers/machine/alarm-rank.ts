@@ -1,4 +1,4 @@
-import type { Alarm, AlarmSeverity } from '../../api/rule-state.js';
+import type { Alarm, AlarmSeverity } from '../../api/rule-state.ts';
 
 const ranks: Readonly<Record<AlarmSeverity | 'ended', number>> = {
   critical: 0,

@@ -12,13 +12,13 @@
  * The fields of `QueuedMessage` are stored and sent between nodes, so their names cannot change. A message is
  * identified by `place` (what it is about) and `line` (who sends it).
  */
-import { hashText } from '../../../../base/hash.js';
-import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
-import type { RuleMessage } from '../../api.js';
-import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.js';
-import { placeOf } from './alarm-place.js';
-import { rankOf } from './alarm-rank.js';
-import { dayMs } from '../../machine/window-calendar.js';
+import { hashText } from '../../../../base/hash.ts';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.ts';
+import type { RuleMessage } from '../../api.ts';
+import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.ts';
+import { placeOf } from './alarm-place.ts';
+import { rankOf } from './alarm-rank.ts';
+import { dayMs } from '../../machine/window-calendar.ts';
 
 /** A notification. It is stored while it waits and, if it is about an alarm, for some time after it is sent. */
 export interface QueuedMessage {

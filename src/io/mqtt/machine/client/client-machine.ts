@@ -1,9 +1,9 @@
-import { ByteWriter } from '../../../../base/bytes.js';
-import { type FrameAction, PacketFramer } from '../packet-framer.js';
-import { type MqttLevel, noProperties, type Properties, type PublishPacket, type SubscribeFilter } from '../packets.js';
-import { readPublishStart } from '../read-packet.js';
-import { codes } from '../reason-codes.js';
-import { type Connack, writeAcknowledgement } from '../write-packet.js';
+import { ByteWriter } from '../../../../base/bytes.ts';
+import { type FrameAction, PacketFramer } from '../packet-framer.ts';
+import { type MqttLevel, noProperties, type Properties, type PublishPacket, type SubscribeFilter } from '../packets.ts';
+import { readPublishStart } from '../read-packet.ts';
+import { codes } from '../reason-codes.ts';
+import { type Connack, writeAcknowledgement } from '../write-packet.ts';
 import {
   addPublish,
   type ClientLogin,
@@ -12,7 +12,7 @@ import {
   describeServerCode,
   writeConnect,
   writeSubscribe,
-} from './client-packets.js';
+} from './client-packets.ts';
 
 export interface ClientLimits {
   /** Response timeout. The connection fails if a response is outstanding and the server sends nothing for this long. */

@@ -3,8 +3,8 @@
  * level: 3 is MQTT 3.1, 4 is MQTT 3.1.1, and 5 is MQTT 5.
  */
 
-import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
-import { utf8Length } from '../../../../base/text.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';
+import { utf8Length } from '../../../../base/text.ts';
 import {
   type ClientPacket,
   type ConnectPacket,
@@ -13,11 +13,11 @@ import {
   type Properties,
   type SubscribeFilter,
   type UserProperty,
-} from '../packets.js';
-import { isIntact, openBody } from '../read-fields.js';
-import { type PacketError, readPacket } from '../read-packet.js';
-import { readProperties } from '../read-properties.js';
-import { type Connack, frame, variableIntegerLength, writeProperties, writeString } from '../write-packet.js';
+} from '../packets.ts';
+import { isIntact, openBody } from '../read-fields.ts';
+import { type PacketError, readPacket } from '../read-packet.ts';
+import { readProperties } from '../read-properties.ts';
+import { type Connack, frame, variableIntegerLength, writeProperties, writeString } from '../write-packet.ts';
 
 /** The fields of the client's CONNECT packet. */
 export type ClientLogin = Omit<ConnectPacket, 'kind'>;

@@ -1,8 +1,8 @@
-import { BoundedMap } from '../../../../base/collections/bounded-map.js';
-import { ClusterError, readField } from '../../../../base/errors.js';
-import type { Unlisten } from '../../../../base/listeners.js';
-import { sessionsOf } from '../../machine/commit-plan.js';
-import { isWithin } from '../../machine/key-tree.js';
+import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import type { Unlisten } from '../../../../base/listeners.ts';
+import { sessionsOf } from '../../machine/commit-plan.ts';
+import { isWithin } from '../../machine/key-tree.ts';
 import type {
   ChangeFollower,
   CommitResult,
@@ -12,9 +12,9 @@ import type {
   RegistryContext,
   RegistryEntry,
   RegistryListing,
-} from '../../api/registry-backend.js';
-import type { ServerListOptions } from '../../store-options.js';
-import { EtcdGateway } from './etcd-gateway.js';
+} from '../../api/registry-backend.ts';
+import type { ServerListOptions } from '../../store-options.ts';
+import { EtcdGateway } from './etcd-gateway.ts';
 
 /**
  * Number of leases whose TTL is cached. `defaultSessionMs` is assumed for the rest, such as leases that another node

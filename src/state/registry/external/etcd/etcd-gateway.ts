@@ -1,14 +1,14 @@
 import type { IncomingMessage } from 'node:http';
-import type { Address } from '../../../../base/address.js';
-import { ClusterError, errorText, readField } from '../../../../base/errors.js';
-import { WarningLog } from '../../../../base/warning-log.js';
-import type { RegistryContext } from '../../api/registry-backend.js';
-import type { ServerListOptions } from '../../store-options.js';
-import { ServerList } from '../server-list.js';
-import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
-import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
-import { WatchedTls } from '../../../../io/tls/certificates.js';
-import { onAbort } from '../../../../base/abort-listener.js';
+import type { Address } from '../../../../base/address.ts';
+import { ClusterError, errorText, readField } from '../../../../base/errors.ts';
+import { WarningLog } from '../../../../base/warning-log.ts';
+import type { RegistryContext } from '../../api/registry-backend.ts';
+import type { ServerListOptions } from '../../store-options.ts';
+import { ServerList } from '../server-list.ts';
+import { awaitStore, resultUnknown, unavailable } from '../store-calls.ts';
+import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.ts';
+import { WatchedTls } from '../../../../io/tls/certificates.ts';
+import { onAbort } from '../../../../base/abort-listener.ts';
 
 /** Plain-text responses of a misconfigured server, which has not run the call, each with advice for the operator. */
 const setupErrors: readonly (readonly [response: RegExp, advice: string])[] = [

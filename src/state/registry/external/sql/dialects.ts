@@ -1,7 +1,7 @@
 /** Adapts the MySQL and PostgreSQL drivers to one interface, for the backend that keeps the registry in SQL tables. */
 import type { Socket } from 'node:net';
-import { readField } from '../../../../base/errors.js';
-import { type DatabaseLogin, loadMysqlDriver, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.js';
+import { readField } from '../../../../base/errors.ts';
+import { type DatabaseLogin, loadMysqlDriver, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.ts';
 
 /** A parameter of a statement. */
 export type SqlValue = string | number | Uint8Array | null;

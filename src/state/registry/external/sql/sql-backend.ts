@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import type { Unlisten } from '../../../../base/listeners.js';
-import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.js';
+import type { Unlisten } from '../../../../base/listeners.ts';
+import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.ts';
 import type {
   ChangeFollower,
   CommitResult,
@@ -9,17 +9,17 @@ import type {
   RegistryContext,
   RegistryEntry,
   RegistryListing,
-} from '../../api/registry-backend.js';
-import { Batches } from '../batches.js';
-import { Followers } from '../followers.js';
-import { commitSize, repeatEvery } from '../store-calls.js';
-import { readDatabaseUrl } from '../../../../io/sql/database-url.js';
-import { loadMysql, loadPostgresql, type SqlDialect, type SqlQuery } from './dialects.js';
-import { SqlConnection } from './sql-connection.js';
-import { columnToString, SqlTables } from './sql-tables.js';
-import { unusedWarning } from '../../../../io/sql/database-parameters.js';
-import { WatchedTls } from '../../../../io/tls/certificates.js';
-import type { DatabaseOptions } from '../../store-options.js';
+} from '../../api/registry-backend.ts';
+import { Batches } from '../batches.ts';
+import { Followers } from '../followers.ts';
+import { commitSize, repeatEvery } from '../store-calls.ts';
+import { readDatabaseUrl } from '../../../../io/sql/database-url.ts';
+import { loadMysql, loadPostgresql, type SqlDialect, type SqlQuery } from './dialects.ts';
+import { SqlConnection } from './sql-connection.ts';
+import { columnToString, SqlTables } from './sql-tables.ts';
+import { unusedWarning } from '../../../../io/sql/database-parameters.ts';
+import { WatchedTls } from '../../../../io/tls/certificates.ts';
+import type { DatabaseOptions } from '../../store-options.ts';
 
 const sweepPauseMs = 500;
 

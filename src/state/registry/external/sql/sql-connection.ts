@@ -1,9 +1,9 @@
 import { Socket } from 'node:net';
-import { ClusterError } from '../../../../base/errors.js';
-import { createSerializer } from '../../../../base/time/serializer.js';
-import type { RegistryContext } from '../../api/registry-backend.js';
-import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
-import type { SqlQuery } from './dialects.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import { createSerializer } from '../../../../base/time/serializer.ts';
+import type { RegistryContext } from '../../api/registry-backend.ts';
+import { awaitStore, resultUnknown, unavailable } from '../store-calls.ts';
+import type { SqlQuery } from './dialects.ts';
 
 /** One connection to a database, used by one task at a time. After any error, the next task gets a new connection. */
 export class SqlConnection {

@@ -1,9 +1,9 @@
-import { ClusterError, readField } from '../../../../base/errors.js';
-import { textToBytes } from '../../../../base/text.js';
-import type { CommitPlan } from '../../machine/commit-plan.js';
-import type { RegistryChange, RegistryEntry, RegistryListing } from '../../api/registry-backend.js';
-import type { HistoryPage } from '../followers.js';
-import type { SqlDialect, SqlQuery, SqlValue } from './dialects.js';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import { textToBytes } from '../../../../base/text.ts';
+import type { CommitPlan } from '../../machine/commit-plan.ts';
+import type { RegistryChange, RegistryEntry, RegistryListing } from '../../api/registry-backend.ts';
+import type { HistoryPage } from '../followers.ts';
+import type { SqlDialect, SqlQuery, SqlValue } from './dialects.ts';
 
 const format = 1;
 const retainedRevisions = 10_000;

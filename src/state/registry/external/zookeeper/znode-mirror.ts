@@ -1,8 +1,8 @@
-import type { CommitPlan, Revision } from '../../machine/commit-plan.js';
-import { findParent, KeyTree } from '../../machine/key-tree.js';
-import type { RegistryEntry } from '../../api/registry-backend.js';
-import type { HistoryPage } from '../followers.js';
-import { toEntry } from './znode-records.js';
+import type { CommitPlan, Revision } from '../../machine/commit-plan.ts';
+import { findParent, KeyTree } from '../../machine/key-tree.ts';
+import type { RegistryEntry } from '../../api/registry-backend.ts';
+import type { HistoryPage } from '../followers.ts';
+import { toEntry } from './znode-records.ts';
 
 /** Number of recent transactions whose changes are retained, both in ZooKeeper and in each mirror. */
 export const retainedTransactions = 500;

@@ -2,9 +2,9 @@
  * The JSON contents of the znodes (the nodes of ZooKeeper's tree) in which the ZooKeeper backend stores the registry.
  * There is one znode for each key, one for the commits of each recent transaction, and one named `head`.
  */
-import { ClusterError, readField } from '../../../../base/errors.js';
-import type { Revision } from '../../machine/commit-plan.js';
-import type { RegistryChange, RegistryEntry } from '../../api/registry-backend.js';
+import { ClusterError, readField } from '../../../../base/errors.ts';
+import type { Revision } from '../../machine/commit-plan.ts';
+import type { RegistryChange, RegistryEntry } from '../../api/registry-backend.ts';
 
 const format = 1;
 

@@ -1,11 +1,11 @@
-import { ClusterError } from '../../../../base/errors.js';
-import type { WarningLog } from '../../../../base/warning-log.js';
-import type { CommitPlan } from '../../machine/commit-plan.js';
-import { unavailable } from '../store-calls.js';
-import { pathsUpFrom, retainedTransactions, ZnodeMirror } from './znode-mirror.js';
-import { escapePath, type Head, readEntry, readHead, readHistory, writeHead } from './znode-records.js';
-import type { Znode, ZookeeperClient } from './zookeeper-client.js';
-import { anyVersion, multi, type Operation, operations, results, writePacket } from './zookeeper-wire.js';
+import { ClusterError } from '../../../../base/errors.ts';
+import type { WarningLog } from '../../../../base/warning-log.ts';
+import type { CommitPlan } from '../../machine/commit-plan.ts';
+import { unavailable } from '../store-calls.ts';
+import { pathsUpFrom, retainedTransactions, ZnodeMirror } from './znode-mirror.ts';
+import { escapePath, type Head, readEntry, readHead, readHistory, writeHead } from './znode-records.ts';
+import type { Znode, ZookeeperClient } from './zookeeper-client.ts';
+import { anyVersion, multi, type Operation, operations, results, writePacket } from './zookeeper-wire.ts';
 
 const concurrentReadsMax = 64;
 const dataLossMessage =

@@ -1,9 +1,9 @@
-import { must } from '../../../../base/assert.js';
-import { WarningLog } from '../../../../base/warning-log.js';
-import type { Unlisten } from '../../../../base/listeners.js';
-import { bytesToText } from '../../../../base/text.js';
-import { createSerializer } from '../../../../base/time/serializer.js';
-import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.js';
+import { must } from '../../../../base/assert.ts';
+import { WarningLog } from '../../../../base/warning-log.ts';
+import type { Unlisten } from '../../../../base/listeners.ts';
+import { bytesToText } from '../../../../base/text.ts';
+import { createSerializer } from '../../../../base/time/serializer.ts';
+import { deletionOf, planCommits, sessionsOf } from '../../machine/commit-plan.ts';
 import type {
   ChangeFollower,
   CommitResult,
@@ -12,17 +12,17 @@ import type {
   RegistryContext,
   RegistryEntry,
   RegistryListing,
-} from '../../api/registry-backend.js';
-import { Batches } from '../batches.js';
-import { Followers } from '../followers.js';
-import type { ZookeeperOptions } from '../../store-options.js';
-import { ServerList } from '../server-list.js';
-import { commitSize, repeatEvery, unavailable } from '../store-calls.js';
-import type { ZnodeMirror } from './znode-mirror.js';
-import { ZnodeStore } from './znode-store.js';
-import { ZookeeperClient, type ZookeeperClientDeps } from './zookeeper-client.js';
-import { anyVersion, operations, readBytes, results } from './zookeeper-wire.js';
-import { WatchedTls } from '../../../../io/tls/certificates.js';
+} from '../../api/registry-backend.ts';
+import { Batches } from '../batches.ts';
+import { Followers } from '../followers.ts';
+import type { ZookeeperOptions } from '../../store-options.ts';
+import { ServerList } from '../server-list.ts';
+import { commitSize, repeatEvery, unavailable } from '../store-calls.ts';
+import type { ZnodeMirror } from './znode-mirror.ts';
+import { ZnodeStore } from './znode-store.ts';
+import { ZookeeperClient, type ZookeeperClientDeps } from './zookeeper-client.ts';
+import { anyVersion, operations, readBytes, results } from './zookeeper-wire.ts';
+import { WatchedTls } from '../../../../io/tls/certificates.ts';
 
 const sweepPauseMs = 500;
 

@@ -1,10 +1,10 @@
-import type { ByteReader } from '../../../../base/bytes.js';
-import type { Clock } from '../../../../base/clock.js';
-import { ClusterError } from '../../../../base/errors.js';
-import { bytesToText } from '../../../../base/text.js';
-import type { ServerList } from '../server-list.js';
-import { resultUnknown, unavailable } from '../store-calls.js';
-import { ZookeeperSocket } from './zookeeper-socket.js';
+import type { ByteReader } from '../../../../base/bytes.ts';
+import type { Clock } from '../../../../base/clock.ts';
+import { ClusterError } from '../../../../base/errors.ts';
+import { bytesToText } from '../../../../base/text.ts';
+import type { ServerList } from '../server-list.ts';
+import { resultUnknown, unavailable } from '../store-calls.ts';
+import { ZookeeperSocket } from './zookeeper-socket.ts';
 import {
   type Field,
   type Operation,
@@ -14,8 +14,8 @@ import {
   readMultiResult,
   readStrings,
   results,
-} from './zookeeper-wire.js';
-import type { WatchedTls } from '../../../../io/tls/certificates.js';
+} from './zookeeper-wire.ts';
+import type { WatchedTls } from '../../../../io/tls/certificates.ts';
 
 export interface ZookeeperClientDeps {
   readonly clock: Clock;

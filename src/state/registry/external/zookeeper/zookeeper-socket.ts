@@ -1,11 +1,11 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { ByteReader } from '../../../../base/bytes.js';
-import type { Clock } from '../../../../base/clock.js';
-import type { ServerList } from '../server-list.js';
-import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
-import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wire.js';
-import type { ConnectTls } from '../../../../io/tls/tls-options.js';
+import type { ByteReader } from '../../../../base/bytes.ts';
+import type { Clock } from '../../../../base/clock.ts';
+import type { ServerList } from '../server-list.ts';
+import { awaitStore, resultUnknown, unavailable } from '../store-calls.ts';
+import { type Field, PacketSplitter, readInt, writePacket } from './zookeeper-wire.ts';
+import type { ConnectTls } from '../../../../io/tls/tls-options.ts';
 
 /** The request id (xid) of a watch notification. */
 const notificationXid = -1;

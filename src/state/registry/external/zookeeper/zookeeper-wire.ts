@@ -1,6 +1,6 @@
 /** The subset of ZooKeeper's binary client protocol that the registry's ZooKeeper backend needs. */
-import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
-import { bytesToText, textToBytes } from '../../../../base/text.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';
+import { bytesToText, textToBytes } from '../../../../base/text.ts';
 
 /** A field of a ZooKeeper record: a 32-bit integer, a one-byte boolean, or a length-prefixed string or byte array. */
 export type Field = number | boolean | string | Uint8Array;

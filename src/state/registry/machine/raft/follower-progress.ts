@@ -1,4 +1,4 @@
-import type { MonotonicMs } from '../../../../base/clock.js';
+import type { MonotonicMs } from '../../../../base/clock.ts';
 
 /** A Raft leader's view of one follower's replication progress. */
 export class FollowerProgress {

@@ -2,8 +2,8 @@
  * The contract between `RaftMachine`, the pure Raft implementation of the embedded registry, and the driver that does
  * its disk and network I/O. A voter is one member of the Raft group.
  */
-import type { RaftEntry, Voter } from './raft-entry.js';
-import type { RaftMessage } from './raft-message.js';
+import type { RaftEntry, Voter } from './raft-entry.ts';
+import type { RaftMessage } from './raft-message.ts';
 
 /** Timeouts and limits of Raft. They may differ between voters. */
 export interface RaftRules {

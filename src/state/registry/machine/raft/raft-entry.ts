@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';
 
 /** A voting member. Its id is created together with its data, so a voter that has lost its disk is a new voter. */
 export interface Voter {

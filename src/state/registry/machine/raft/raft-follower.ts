@@ -1,8 +1,8 @@
-import { invariant } from '../../../../base/assert.js';
-import type { RaftSnapshot } from './raft-effects.js';
-import type { RaftEntry } from './raft-entry.js';
-import type { RaftJournal } from './raft-journal.js';
-import type { AppendResponse, AppendRequest, RaftMessage, SnapshotChunk } from './raft-message.js';
+import { invariant } from '../../../../base/assert.ts';
+import type { RaftSnapshot } from './raft-effects.ts';
+import type { RaftEntry } from './raft-entry.ts';
+import type { RaftJournal } from './raft-journal.ts';
+import type { AppendResponse, AppendRequest, RaftMessage, SnapshotChunk } from './raft-message.ts';
 
 /** The parts of its `RaftMachine` that a follower uses. */
 export interface FollowerContext {

@@ -1,7 +1,7 @@
-import { invariant } from '../../../../base/assert.js';
-import type { RaftEffects, RaftSnapshot } from './raft-effects.js';
-import type { RaftEntry } from './raft-entry.js';
-import { entryBytes, RaftLog } from './raft-log.js';
+import { invariant } from '../../../../base/assert.ts';
+import type { RaftEffects, RaftSnapshot } from './raft-effects.ts';
+import type { RaftEntry } from './raft-entry.ts';
+import { entryBytes, RaftLog } from './raft-log.ts';
 
 /**
  * The Raft log of one voter, together with how much of it is synced to disk and how much is committed. The leader and

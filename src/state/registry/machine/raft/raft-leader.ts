@@ -1,11 +1,11 @@
-import { invariant } from '../../../../base/assert.js';
-import { after, type MonotonicMs } from '../../../../base/clock.js';
-import { FollowerProgress } from './follower-progress.js';
-import type { RaftEffects, RaftRules, RaftSnapshot } from './raft-effects.js';
-import { type Voter, votersMax, votersToBytes } from './raft-entry.js';
-import type { RaftJournal } from './raft-journal.js';
-import type { RaftLog } from './raft-log.js';
-import type { AppendResponse, SnapshotResponse } from './raft-message.js';
+import { invariant } from '../../../../base/assert.ts';
+import { after, type MonotonicMs } from '../../../../base/clock.ts';
+import { FollowerProgress } from './follower-progress.ts';
+import type { RaftEffects, RaftRules, RaftSnapshot } from './raft-effects.ts';
+import { type Voter, votersMax, votersToBytes } from './raft-entry.ts';
+import type { RaftJournal } from './raft-journal.ts';
+import type { RaftLog } from './raft-log.ts';
+import type { AppendResponse, SnapshotResponse } from './raft-message.ts';
 
 /** The parts of its `RaftMachine` that a leader uses. */
 export interface LeaderContext {

@@ -1,5 +1,5 @@
-import { invariant, must } from '../../../../base/assert.js';
-import { findVoters, type RaftEntry, type Voter } from './raft-entry.js';
+import { invariant, must } from '../../../../base/assert.ts';
+import { findVoters, type RaftEntry, type Voter } from './raft-entry.ts';
 
 /** The start of a log: the last entry that a snapshot covers, and the voters at that index. */
 export interface LogStart {

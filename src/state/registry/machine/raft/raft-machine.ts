@@ -1,15 +1,15 @@
-import { invariant } from '../../../../base/assert.js';
-import { emptyBytes } from '../../../../base/bytes.js';
-import { after, type MonotonicMs, toMonotonicMs } from '../../../../base/clock.js';
-import type { Random } from '../../../../base/random.js';
-import { ElectionBackoff } from './election-backoff.js';
-import type { RaftEffects, RaftRules, RaftSnapshot, StoredVote } from './raft-effects.js';
-import type { RaftEntry, Voter } from './raft-entry.js';
-import { type FollowerContext, RaftFollower } from './raft-follower.js';
-import { RaftJournal } from './raft-journal.js';
-import { RaftLeader, type VoterChangeRefusal } from './raft-leader.js';
-import type { RaftLog } from './raft-log.js';
-import type { CampaignRequest, RaftMessage, VoteResponse, VoteRequest } from './raft-message.js';
+import { invariant } from '../../../../base/assert.ts';
+import { emptyBytes } from '../../../../base/bytes.ts';
+import { after, type MonotonicMs, toMonotonicMs } from '../../../../base/clock.ts';
+import type { Random } from '../../../../base/random.ts';
+import { ElectionBackoff } from './election-backoff.ts';
+import type { RaftEffects, RaftRules, RaftSnapshot, StoredVote } from './raft-effects.ts';
+import type { RaftEntry, Voter } from './raft-entry.ts';
+import { type FollowerContext, RaftFollower } from './raft-follower.ts';
+import { RaftJournal } from './raft-journal.ts';
+import { RaftLeader, type VoterChangeRefusal } from './raft-leader.ts';
+import type { RaftLog } from './raft-log.ts';
+import type { CampaignRequest, RaftMessage, VoteResponse, VoteRequest } from './raft-message.ts';
 
 /** The role of a voter. A `pre-candidate` checks whether it could win an election, without changing any term. */
 export type RaftRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader';

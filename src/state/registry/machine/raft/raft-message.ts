@@ -2,8 +2,8 @@
  * The Raft messages between the voters of the embedded registry, and their binary encoding. Names such as AppendEntries
  * are those of the Raft paper.
  */
-import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
-import { type RaftEntry, readEntry, readVoters, type Voter, writeEntry, writeVoters } from './raft-entry.js';
+import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';
+import { type RaftEntry, readEntry, readVoters, type Voter, writeEntry, writeVoters } from './raft-entry.ts';
 
 /** RequestVote. A pre-vote only checks whether a real vote would be granted, and changes no state. */
 export interface VoteRequest {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { deflateSync } from 'node:zlib';
-import { classicConnector } from '../../../../../src/features/bridges/connectors/rocketmq/classic/classic-connector.js';
-import type { BridgeInfo } from '../../../../../src/features/bridges/api.js';
-import { BridgeLab } from '../../bridge-lab.js';
-import { type SimBroker, type SimMessage, SimRocketmq } from './sim-rocketmq.js';
+import { classicConnector } from '../../../../../src/features/bridges/connectors/rocketmq/classic/classic-connector.ts';
+import type { BridgeInfo } from '../../../../../src/features/bridges/api.ts';
+import { BridgeLab } from '../../bridge-lab.ts';
+import { type SimBroker, type SimMessage, SimRocketmq } from './sim-rocketmq.ts';
 
 type Fields = Record<string, unknown>;
 

@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict';
 import { deflateSync } from 'node:zlib';
 import * as fc from 'fast-check';
-import { readField } from '../../../../../src/base/errors.js';
+import { readField } from '../../../../../src/base/errors.ts';
 import {
   frameBytesMax,
   FrameSplitter,
   readJson,
-} from '../../../../../src/features/bridges/connectors/rocketmq/classic/frames.js';
+} from '../../../../../src/features/bridges/connectors/rocketmq/classic/frames.ts';
 import {
   batchToBytes,
   propertiesToBytes,
   readPulledMessages,
   unpack,
-} from '../../../../../src/features/bridges/connectors/rocketmq/classic/messages.js';
+} from '../../../../../src/features/bridges/connectors/rocketmq/classic/messages.ts';
 import {
   chooseBroker,
   chooseQueue,
   readRoute,
   shareOf,
-} from '../../../../../src/features/bridges/connectors/rocketmq/classic/routes.js';
-import { toFrame, toStored } from './sim-rocketmq.js';
+} from '../../../../../src/features/bridges/connectors/rocketmq/classic/routes.ts';
+import { toFrame, toStored } from './sim-rocketmq.ts';
 
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 100) };
 const anyText = fc.string({ unit: 'grapheme' });

@@ -1,7 +1,7 @@
 /** Name servers and brokers on simulated machines, for faults of several servers. They share no code with the bridge. */
-import { every } from '../../../../../src/base/time/every.js';
-import type { Connection } from '../../../../../src/io/transport/connections.js';
-import type { SimCluster } from '../../../../../src/testing/sim-cluster.js';
+import { every } from '../../../../../src/base/time/every.ts';
+import type { Connection } from '../../../../../src/io/transport/connections.ts';
+import type { SimCluster } from '../../../../../src/testing/sim-cluster.ts';
 
 type Fields = Record<string, string>;
 

@@ -3,7 +3,7 @@ import {
   applyDesiredChange,
   isReached,
   emptySpec,
-} from '../../../../../src/features/devices/desired/machine/desired-spec.js';
+} from '../../../../../src/features/devices/desired/machine/desired-spec.ts';
 
 describe('a desired state', () => {
   it('changes only the given values and their options, and gets a later timestamp even if the clock is behind', () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../../src/base/assert.js';
+import { must } from '../../../../../src/base/assert.ts';
 import {
   beginWrite,
   endWrite,
   type SyncInput,
   reviewSync,
   type Sync,
-} from '../../../../../src/features/devices/desired/machine/device-sync.js';
+} from '../../../../../src/features/devices/desired/machine/device-sync.ts';
 
 const random = { below: () => 0 };
 const nowMs = 1_000_000_000;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { isData } from '../../../../../src/base/data.js';
+import { isData } from '../../../../../src/base/data.ts';
 import {
   type DeviceRecord,
   DirectoryWire,
   mapCommandValues,
-} from '../../../../../src/features/devices/directory/device-record.js';
-import { createMsgpackCodec, createViewingCodec } from '../../../../../src/io/codec/msgpack-codec.js';
+} from '../../../../../src/features/devices/directory/device-record.ts';
+import { createMsgpackCodec, createViewingCodec } from '../../../../../src/io/codec/msgpack-codec.ts';
 
 const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
 const command = { id: 'a', name: 'a', wait: 'sent', timeoutMs: 1, keptMs: 1, untilMs: 2 } as const;

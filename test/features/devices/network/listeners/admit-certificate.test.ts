@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../../../src/base/errors.js';
-import type { ConnectAttempt } from '../../../../../src/features/devices/api/device.js';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import { admitCertificate } from '../../../../../src/features/devices/listeners/admit-certificate.js';
-import { Site } from './site.js';
+import { readField } from '../../../../../src/base/errors.ts';
+import type { ConnectAttempt } from '../../../../../src/features/devices/api/device.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { admitCertificate } from '../../../../../src/features/devices/listeners/admit-certificate.ts';
+import { Site } from './site.ts';
 
 describe('the certificate login of a device', () => {
   it('takes the first name of the form product/id, and refuses a certificate without one', () => {

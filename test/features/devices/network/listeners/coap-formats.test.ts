@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { generate, type NamedOption, parse, type ParsedPacket } from 'coap-packet';
 import * as fc from 'fast-check';
-import { must } from '../../../../../src/base/assert.js';
-import { sleep } from '../../../../../src/base/time/waiting.js';
-import { readCbor, valueToCbor } from '../../../../../src/features/devices/formats/cbor.js';
-import { readSenml } from '../../../../../src/features/devices/formats/senml.js';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import type { DeviceListenerOptions } from '../../../../../src/features/devices/listeners/options.js';
-import { findNumber, numberOption } from '../../../../../src/features/devices/network/coap/coap-options.js';
-import { hex, Site } from './site.js';
+import { must } from '../../../../../src/base/assert.ts';
+import { sleep } from '../../../../../src/base/time/waiting.ts';
+import { readCbor, valueToCbor } from '../../../../../src/features/devices/formats/cbor.ts';
+import { readSenml } from '../../../../../src/features/devices/formats/senml.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import type { DeviceListenerOptions } from '../../../../../src/features/devices/listeners/options.ts';
+import { findNumber, numberOption } from '../../../../../src/features/devices/network/coap/coap-options.ts';
+import { hex, Site } from './site.ts';
 
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 200) };
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { generate, type NamedOption, parse, type ParsedPacket } from 'coap-packet';
-import { must } from '../../../../../src/base/assert.js';
-import { SeededRandom } from '../../../../../src/base/random.js';
-import { replyTo, Site } from './site.js';
+import { must } from '../../../../../src/base/assert.ts';
+import { SeededRandom } from '../../../../../src/base/random.ts';
+import { replyTo, Site } from './site.ts';
 
 let lastId = 0;
 const option = (name: NamedOption['name'], ...bytes: number[]): NamedOption => ({ name, value: Buffer.from(bytes) });

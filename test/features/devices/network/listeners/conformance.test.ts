@@ -1,11 +1,11 @@
-import { silentLogger } from '../../../../../src/base/logger.js';
-import { ComponentContext } from '../../../../../src/features/devices/network/clients/component-context.js';
-import { createComponent } from '../../../../../src/features/devices/listeners/create-component.js';
-import { defaultLimits, planListener } from '../../../../../src/features/devices/listeners/listener-plan.js';
-import { checkNetworkComponent } from '../../../../../src/testing/conformance/network-component.js';
-import { simulatedWaiter } from '../../../../../src/testing/conformance/suite.js';
-import { Site } from './site.js';
-import { connect, hasConnections, speeches } from './speeches.js';
+import { silentLogger } from '../../../../../src/base/logger.ts';
+import { ComponentContext } from '../../../../../src/features/devices/network/clients/component-context.ts';
+import { createComponent } from '../../../../../src/features/devices/listeners/create-component.ts';
+import { defaultLimits, planListener } from '../../../../../src/features/devices/listeners/listener-plan.ts';
+import { checkNetworkComponent } from '../../../../../src/testing/conformance/network-component.ts';
+import { simulatedWaiter } from '../../../../../src/testing/conformance/suite.ts';
+import { Site } from './site.ts';
+import { connect, hasConnections, speeches } from './speeches.ts';
 
 describe('the transports of listeners', function suite() {
   this.timeout(120_000);

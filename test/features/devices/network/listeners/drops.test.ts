@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../../../src/base/logger.js';
-import { Site } from './site.js';
+import { type LogFields, silentLogger } from '../../../../../src/base/logger.ts';
+import { Site } from './site.ts';
 
 describe('a listener that drops a message', function suite() {
   this.timeout(120_000);

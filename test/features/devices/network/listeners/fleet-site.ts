@@ -1,8 +1,8 @@
-import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
-import type { MqttBrokerOptions } from '../../../../../src/features/broker/options.js';
-import { type SimClientOptions, SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import type { DeviceEntry } from '../../../../../src/features/devices/api.js';
-import type { Site } from './site.js';
+import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.ts';
+import type { MqttBrokerOptions } from '../../../../../src/features/broker/options.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { DeviceEntry } from '../../../../../src/features/devices/api.ts';
+import type { Site } from './site.ts';
 
 /** An MQTT client of a simulated site. */
 export class Talker extends SimMqttClient {

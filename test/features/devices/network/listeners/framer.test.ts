@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { read as readOption } from '../../../../../src/config/read.js';
-import { framingField } from '../../../../../src/features/devices/network/framing/framing-field.js';
-import { Framer } from '../../../../../src/features/devices/network/framing/framer.js';
-import type { Framing } from '../../../../../src/features/devices/api/device.js';
-import { fuzzRuns } from '../../../../fuzz-runs.js';
+import { read as readOption } from '../../../../../src/config/read.ts';
+import { framingField } from '../../../../../src/features/devices/network/framing/framing-field.ts';
+import { Framer } from '../../../../../src/features/devices/network/framing/framer.ts';
+import type { Framing } from '../../../../../src/features/devices/api/device.ts';
+import { fuzzRuns } from '../../../../fuzz-runs.ts';
 
 const cases: readonly (readonly [Framing, string, readonly string[]])[] = [
   [{ size: 3 }, 'abcdefg', ['abc', 'def']],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import { replyTo, Site } from './site.js';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { replyTo, Site } from './site.ts';
 
 const listen = 'http://a:7000';
 const post = (path: string, body: string, headers = ''): string =>

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import { planListener } from '../../../../../src/features/devices/listeners/listener-plan.js';
-import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.js';
-import { FakeClient } from '../../fake-client.js';
-import { Site } from './site.js';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { planListener } from '../../../../../src/features/devices/listeners/listener-plan.ts';
+import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.ts';
+import { FakeClient } from '../../fake-client.ts';
+import { Site } from './site.ts';
 
 const document = (port: number, more = ''): string =>
   `{ kind: listener, name: l, insecure: true, listen: 'tcp://0.0.0.0:${port}', ${more} }`;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import type { FrameMessage } from '../../../../../src/features/devices/api/device-definition.js';
-import { Site } from './site.js';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import type { FrameMessage } from '../../../../../src/features/devices/api/device-definition.ts';
+import { Site } from './site.ts';
 
 /** Each line is a login and a report of its first word, and a report of each further word as a child. */
 async function send(login: unknown, line: string, insecure = true): Promise<[isClosed: boolean, reports: string[]]> {

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { must } from '../../../../../src/base/assert.js';
-import { planListener } from '../../../../../src/features/devices/listeners/listener-plan.js';
-import { rtuFrames, tcpFrames } from '../../../../../src/features/devices/network/modbus/modbus-frames.js';
-import { ModbusLine } from '../../../../../src/features/devices/network/modbus/modbus-line.js';
-import { readBlocks } from '../../../../../src/features/devices/network/modbus/read-blocks.js';
+import { must } from '../../../../../src/base/assert.ts';
+import { planListener } from '../../../../../src/features/devices/listeners/listener-plan.ts';
+import { rtuFrames, tcpFrames } from '../../../../../src/features/devices/network/modbus/modbus-frames.ts';
+import { ModbusLine } from '../../../../../src/features/devices/network/modbus/modbus-line.ts';
+import { readBlocks } from '../../../../../src/features/devices/network/modbus/read-blocks.ts';
 import {
   type ModbusRegister,
   registersToBlocks,
   resolveRegisters,
-} from '../../../../../src/features/devices/network/modbus/register-table.js';
-import { readValue, valueToRequest } from '../../../../../src/features/devices/network/modbus/register-values.js';
-import type { Connection } from '../../../../../src/io/transport/connections.js';
-import { Simulator } from '../../../../../src/testing/simulator.js';
-import { hex, Site } from './site.js';
+} from '../../../../../src/features/devices/network/modbus/register-table.ts';
+import { readValue, valueToRequest } from '../../../../../src/features/devices/network/modbus/register-values.ts';
+import type { Connection } from '../../../../../src/io/transport/connections.ts';
+import { Simulator } from '../../../../../src/testing/simulator.ts';
+import { hex, Site } from './site.ts';
 
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 100) };
 const toHex = (bytes: Uint8Array | string): string =>

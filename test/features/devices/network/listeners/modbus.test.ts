@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../../src/base/assert.js';
+import { must } from '../../../../../src/base/assert.ts';
 import {
   type ModbusRegister,
   registersToBlocks,
   resolveRegisters,
-} from '../../../../../src/features/devices/network/modbus/register-table.js';
-import { readValue, valueToRequest } from '../../../../../src/features/devices/network/modbus/register-values.js';
-import { hex, Site } from './site.js';
+} from '../../../../../src/features/devices/network/modbus/register-table.ts';
+import { readValue, valueToRequest } from '../../../../../src/features/devices/network/modbus/register-values.ts';
+import { hex, Site } from './site.ts';
 
 /** Units with the holding registers 0 to 3. They answer byte by byte. */
 async function serveUnits(site: Site, alive: ReadonlySet<number>): Promise<void> {

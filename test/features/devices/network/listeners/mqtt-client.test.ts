@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet, parser } from 'mqtt-packet';
-import { must } from '../../../../../src/base/assert.js';
-import { loadProducts } from '../../../../../src/features/devices/products/load-products.js';
-import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
-import type { Connection } from '../../../../../src/io/transport/connections.js';
-import { largeBirth } from '../../protocols/sparkplug-payloads.js';
-import { replyTo, Site } from './site.js';
+import { must } from '../../../../../src/base/assert.ts';
+import { loadProducts } from '../../../../../src/features/devices/products/load-products.ts';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.ts';
+import type { Connection } from '../../../../../src/io/transport/connections.ts';
+import { largeBirth } from '../../protocols/sparkplug-payloads.ts';
+import { replyTo, Site } from './site.ts';
 
 /** A broker that gives messages to its clients in turn, as a shared subscription does. */
 class TurnBroker {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { loadDevices } from '../../../../../src/features/devices/api/directory.js';
-import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
-import { Site } from './site.js';
+import { loadDevices } from '../../../../../src/features/devices/api/directory.ts';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.ts';
+import { Site } from './site.ts';
 
 const lines = {
   'half a character in a name': String.raw`p/d/report {"\ud83d":1}`,

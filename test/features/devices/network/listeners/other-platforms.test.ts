@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { generate, parse } from 'coap-packet';
-import { must } from '../../../../../src/base/assert.js';
-import type { BrokerAuthenticate } from '../../../../../src/features/broker/access.js';
-import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
-import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
-import { Site } from './site.js';
+import { must } from '../../../../../src/base/assert.ts';
+import type { BrokerAuthenticate } from '../../../../../src/features/broker/access.ts';
+import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.ts';
+import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.ts';
+import { Site } from './site.ts';
 
 async function ask(site: Site, line: string, body = '', headers = ''): Promise<string> {
   const peer = await (

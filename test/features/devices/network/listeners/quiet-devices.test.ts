@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { join, put, request, startBrokers } from './fleet-site.js';
-import { type Peer, Site } from './site.js';
+import { join, put, request, startBrokers } from './fleet-site.ts';
+import { type Peer, Site } from './site.ts';
 
 const publish = (topic: string): Buffer =>
   generate({ cmd: 'publish', topic, payload: '{}', qos: 0, dup: false, retain: false });

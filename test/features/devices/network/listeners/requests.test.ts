@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { generate, parse } from 'coap-packet';
-import { ClusterError } from '../../../../../src/base/errors.js';
-import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
-import { type DeviceServices, deviceServices } from '../../../../../src/features/devices/api/device-services.js';
-import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.js';
-import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
-import type { ExtensionPoint } from '../../../../../src/host/feature.js';
-import { hostOf } from '../../../../../src/host/host-of.js';
-import { acme, join, put, request, startBrokers } from './fleet-site.js';
-import { Site } from './site.js';
+import { ClusterError } from '../../../../../src/base/errors.ts';
+import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.ts';
+import { type DeviceServices, deviceServices } from '../../../../../src/features/devices/api/device-services.ts';
+import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.ts';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.ts';
+import type { ExtensionPoint } from '../../../../../src/host/feature.ts';
+import { hostOf } from '../../../../../src/host/host-of.ts';
+import { acme, join, put, request, startBrokers } from './fleet-site.ts';
+import { Site } from './site.ts';
 
 const file = Buffer.from(Uint8Array.from({ length: 600_000 }, (_, index) => (index * 7 + (index >> 8) + 10) % 256));
 const bytes = (from: number, to?: number): string => file.toString('latin1', from, to);

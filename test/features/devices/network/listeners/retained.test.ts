@@ -1,8 +1,8 @@
 import { deepEqual, equal, match } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
-import { type Message, RetainingBroker } from './retaining-broker.js';
-import { Site } from './site.js';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.ts';
+import { type Message, RetainingBroker } from './retaining-broker.ts';
+import { Site } from './site.ts';
 
 interface Example {
   /** `@` becomes the number of the round, so that each order has new devices. */

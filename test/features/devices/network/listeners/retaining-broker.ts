@@ -1,5 +1,5 @@
 import { generate, type Packet, parser } from 'mqtt-packet';
-import type { Connection } from '../../../../../src/io/transport/connections.js';
+import type { Connection } from '../../../../../src/io/transport/connections.ts';
 
 /** A topic, and bytes, a text or a value for JSON. */
 export type Message = readonly [topic: string, payload: unknown];

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
-import { type Address, findAddress } from '../../../../../src/base/address.js';
-import { must } from '../../../../../src/base/assert.js';
-import { readField } from '../../../../../src/base/errors.js';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import type { DeviceListenerOptions } from '../../../../../src/features/devices/listeners/options.js';
-import type { DeviceListener } from '../../../../../src/features/devices/listeners/running-listener.js';
-import { startListener } from '../../../../../src/features/devices/listeners/start-listener.js';
-import type { Connection } from '../../../../../src/io/transport/connections.js';
-import type { ProtocolDefinition } from '../../../../../src/features/devices/api/device-definition.js';
-import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.js';
-import type { DeviceCommandOptions } from '../../../../../src/features/devices/api.js';
-import type { NodeOptions } from '../../../../../src/node/options/node-options.js';
-import type { ResourceCommit } from '../../../../../src/state/resources/api.js';
-import { settleLoading } from '../../../../settle-loading.js';
-import { Plant } from '../../../../state/resources/plant.js';
+import { type Address, findAddress } from '../../../../../src/base/address.ts';
+import { must } from '../../../../../src/base/assert.ts';
+import { readField } from '../../../../../src/base/errors.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import type { DeviceListenerOptions } from '../../../../../src/features/devices/listeners/options.ts';
+import type { DeviceListener } from '../../../../../src/features/devices/listeners/running-listener.ts';
+import { startListener } from '../../../../../src/features/devices/listeners/start-listener.ts';
+import type { Connection } from '../../../../../src/io/transport/connections.ts';
+import type { ProtocolDefinition } from '../../../../../src/features/devices/api/device-definition.ts';
+import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.ts';
+import type { DeviceCommandOptions } from '../../../../../src/features/devices/api.ts';
+import type { NodeOptions } from '../../../../../src/node/options/node-options.ts';
+import type { ResourceCommit } from '../../../../../src/state/resources/api.ts';
+import { settleLoading } from '../../../../settle-loading.ts';
+import { Plant } from '../../../../state/resources/plant.ts';
 
 /** Simulated nodes, and a machine `field` with devices. Node `a` watches and commands them. */
 export class Site extends Plant {
@@ -178,12 +178,12 @@ function toAddress(text: string): Address {
 }
 
 async function loadModules(): Promise<void> {
-  await import('../../../../../src/features/devices/gateway/device-gateway.js');
-  await import('../../../../../src/features/devices/gateway/json-protocol.js');
-  await import('../../../../../src/features/devices/gateway/request-handlers.js');
-  await import('../../../../../src/features/devices/session/session-table.js');
-  await import('../../../../../src/features/devices/listeners/listener-resource.js');
-  await import('../../../../../src/features/devices/network/http/http-service.js');
-  await import('../../../../../src/features/devices/network/http/websocket-service.js');
-  await import('../../../../../src/features/devices/network/coap/coap-service.js');
+  await import('../../../../../src/features/devices/gateway/device-gateway.ts');
+  await import('../../../../../src/features/devices/gateway/json-protocol.ts');
+  await import('../../../../../src/features/devices/gateway/request-handlers.ts');
+  await import('../../../../../src/features/devices/session/session-table.ts');
+  await import('../../../../../src/features/devices/listeners/listener-resource.ts');
+  await import('../../../../../src/features/devices/network/http/http-service.ts');
+  await import('../../../../../src/features/devices/network/http/websocket-service.ts');
+  await import('../../../../../src/features/devices/network/coap/coap-service.ts');
 }

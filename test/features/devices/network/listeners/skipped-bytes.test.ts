@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { type LogFields, silentLogger } from '../../../../../src/base/logger.js';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import { Site } from './site.js';
+import { type LogFields, silentLogger } from '../../../../../src/base/logger.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { Site } from './site.ts';
 
 describe('bytes between the frames of a TCP device', () => {
   it('are all counted, and logged once for each connection', async () => {

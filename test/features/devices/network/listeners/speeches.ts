@@ -1,9 +1,9 @@
 import { generate, parse } from 'coap-packet';
-import { must } from '../../../../../src/base/assert.js';
-import { after } from '../../../../../src/base/clock.js';
-import { textToBytes } from '../../../../../src/base/text.js';
-import type { DeviceSide } from '../../../../../src/testing/conformance/network-component.js';
-import type { Site } from './site.js';
+import { must } from '../../../../../src/base/assert.ts';
+import { after } from '../../../../../src/base/clock.ts';
+import { textToBytes } from '../../../../../src/base/text.ts';
+import type { DeviceSide } from '../../../../../src/testing/conformance/network-component.ts';
+import type { Site } from './site.ts';
 
 /** How a device speaks one transport. */
 interface Speech {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { bytesToText, textToBytes } from '../../../../../src/base/text.js';
-import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import { join } from './fleet-site.js';
-import { type Peer, replyTo, Site } from './site.js';
-import { connect } from './speeches.js';
+import { bytesToText, textToBytes } from '../../../../../src/base/text.ts';
+import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { join } from './fleet-site.ts';
+import { type Peer, replyTo, Site } from './site.ts';
+import { connect } from './speeches.ts';
 
 /** Connects the device `p/ID` to node b. The returned function replies to its latest command. */
 async function connectDevice(site: Site, scheme: string, id = 'd'): Promise<() => void> {

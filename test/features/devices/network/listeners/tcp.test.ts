@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../../src/base/assert.js';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import type { DeviceListener } from '../../../../../src/features/devices/listeners/running-listener.js';
-import { hex, loadMeter, Peer, replyTo, Site } from './site.js';
+import { must } from '../../../../../src/base/assert.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import type { DeviceListener } from '../../../../../src/features/devices/listeners/running-listener.ts';
+import { hex, loadMeter, Peer, replyTo, Site } from './site.ts';
 
 const listen = 'tcp://a:7000';
 const login = hex('aa 01 06 00000007 7077 ad');

@@ -5,9 +5,9 @@ import { request } from 'node:https';
 import { connect, createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
-import { until } from '../../../../../bench/harness/clock.js';
-import { readField } from '../../../../../src/base/errors.js';
-import { type ClusterNode, createNode, startListener } from '../../../../../src/index.js';
+import { until } from '../../../../../bench/harness/clock.ts';
+import { readField } from '../../../../../src/base/errors.ts';
+import { type ClusterNode, createNode, startListener } from '../../../../../src/index.ts';
 
 const pathOf = (name: string): string =>
   fileURLToPath(new URL(`../../../../fixtures/tls/${name}.pem`, import.meta.url));

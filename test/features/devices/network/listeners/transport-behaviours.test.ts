@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../../src/base/assert.js';
-import { bytesToText, textToBytes } from '../../../../../src/base/text.js';
-import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
-import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
-import { writeMetric } from '../../../../../src/features/devices/protocols/sparkplug/birth.js';
-import { type Message, RetainingBroker } from './retaining-broker.js';
-import { replyTo, Site } from './site.js';
-import { connect } from './speeches.js';
+import { must } from '../../../../../src/base/assert.ts';
+import { bytesToText, textToBytes } from '../../../../../src/base/text.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.ts';
+import { writeMetric } from '../../../../../src/features/devices/protocols/sparkplug/birth.ts';
+import { type Message, RetainingBroker } from './retaining-broker.ts';
+import { replyTo, Site } from './site.ts';
+import { connect } from './speeches.ts';
 
 /** `NAME SECRET` logs in, and any other line is the report of a child. */
 const protocol = defineDeviceProtocol({

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { FakeComponent } from '../../fake-client.js';
-import { Site } from './site.js';
+import { createGateway } from '../../../../../src/features/devices/api/gateway.ts';
+import { FakeComponent } from '../../fake-client.ts';
+import { Site } from './site.ts';
 
 describe('a device on two gateways of a node', function suite() {
   this.timeout(120_000);
 
   it('stays online and has its latest values, whichever gateway gets its reports', async () => {
     const site = await Site.open();
-    // Listeners are loaded this way. Under tsx, a static import would give a second copy of the module.
-    const { createGateway } = await import('../../../../../src/features/devices/api/gateway.js');
     const component = new FakeComponent();
     await site.load(createGateway(site.node('a'), { component }).start());
     await site.listen({ listen: 'udp://a:7000', onlineForMs: 20_000 });

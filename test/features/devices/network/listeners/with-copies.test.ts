@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { generate, parse } from 'coap-packet';
-import { readField } from '../../../../../src/base/errors.js';
-import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
-import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
-import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { loadDevices } from '../../../../../src/features/devices/api/directory.js';
-import { Site } from './site.js';
+import { readField } from '../../../../../src/base/errors.ts';
+import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.ts';
+import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.ts';
+import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { loadDevices } from '../../../../../src/features/devices/api/directory.ts';
+import { Site } from './site.ts';
 
 const options = { copies: 3, data: '/data', logger: false } as const;
 const topics = ['/device/*/*/message/property/report', '/mqtt/raw'];

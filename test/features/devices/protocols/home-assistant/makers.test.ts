@@ -4,7 +4,7 @@
  * The suffixes `_lo`, `_hi`, `_clrm` and `_whit` stay short, because programs use these released names.
  */
 import { deepEqual, ok } from 'node:assert/strict';
-import { speak } from '../speaker.js';
+import { speak } from '../speaker.ts';
 
 /** One entity, whose object id is `e`. */
 interface Entity {

@@ -1,10 +1,10 @@
 import { deepEqual, equal, match, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ClusterError } from '../../../../../src/base/errors.js';
-import { EntityValues } from '../../../../../src/features/devices/protocols/home-assistant/entity-values.js';
-import { compileTemplate } from '../../../../../src/features/devices/protocols/home-assistant/value-template.js';
-import { speak } from '../speaker.js';
-import { fuzzRuns } from '../../../../fuzz-runs.js';
+import { ClusterError } from '../../../../../src/base/errors.ts';
+import { EntityValues } from '../../../../../src/features/devices/protocols/home-assistant/entity-values.ts';
+import { compileTemplate } from '../../../../../src/features/devices/protocols/home-assistant/value-template.ts';
+import { speak } from '../speaker.ts';
+import { fuzzRuns } from '../../../../fuzz-runs.ts';
 
 const json = { a: { 'b-c': [4, 5] }, on: false, p: 12.5, color: '10,20,30,40', none: null, word: 'left_hold' };
 const run = (text: string): unknown => compileTemplate(text)({ value: '215', json, nowMs: 1_767_607_200_000 });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { SeededRandom } from '../../../../../src/base/random.js';
+import { SeededRandom } from '../../../../../src/base/random.ts';
 import {
   DeviceMachine,
   type DeviceTraits,
-} from '../../../../../src/features/devices/simulated/machine/device-machine.js';
-import type { DevicePlan } from '../../../../../src/features/devices/simulated/machine/device-plan.js';
+} from '../../../../../src/features/devices/simulated/machine/device-machine.ts';
+import type { DevicePlan } from '../../../../../src/features/devices/simulated/machine/device-plan.ts';
 
 const file = Buffer.from('0123456789');
 const sha256 = createHash('sha256').update(file).digest('hex');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { SeededRandom } from '../../../../../src/base/random.js';
-import type { ValueModel } from '../../../../../src/features/devices/api/product.js';
-import { ValueCheck } from '../../../../../src/features/devices/models/value-check.js';
-import { drawValue, driftValue } from '../../../../../src/features/devices/simulated/machine/plausible-values.js';
+import { SeededRandom } from '../../../../../src/base/random.ts';
+import type { ValueModel } from '../../../../../src/features/devices/api/product.ts';
+import { ValueCheck } from '../../../../../src/features/devices/models/value-check.ts';
+import { drawValue, driftValue } from '../../../../../src/features/devices/simulated/machine/plausible-values.ts';
 
 const wallMs = 1_700_000_000_000;
 const names = fc.constantFrom('temperature', 'energy', 'humidity', 'rssi', 'lat', 'x', 'constructor');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { finishNow } from '../../../../../src/base/time/slices.js';
-import { DeviceList } from '../../../../../src/features/history/embedded/machine/device-list.js';
+import { finishNow } from '../../../../../src/base/time/slices.ts';
+import { DeviceList } from '../../../../../src/features/history/embedded/machine/device-list.ts';
 
 describe('the device list of a history', () => {
   it('does not restore a device that is removed meanwhile, unless it reports again', () => {

@@ -9,7 +9,7 @@ import {
   readManifest,
   type Table,
   tablesToRuns,
-} from '../../../../../src/features/history/embedded/machine/manifest.js';
+} from '../../../../../src/features/history/embedded/machine/manifest.ts';
 
 function table(start: number, space: Table['space']): Table {
   const key = { day: 0, device: 'a' };

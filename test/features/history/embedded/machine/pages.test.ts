@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { ClusterError } from '../../../../../src/base/errors.js';
-import { pickRandom, type Random, SeededRandom } from '../../../../../src/base/random.js';
-import { dayMs } from '../../../../../src/features/history/embedded/machine/manifest.js';
+import { ClusterError } from '../../../../../src/base/errors.ts';
+import { pickRandom, type Random, SeededRandom } from '../../../../../src/base/random.ts';
+import { dayMs } from '../../../../../src/features/history/embedded/machine/manifest.ts';
 import {
   type Block,
   blocksToPage,
   indexToRefs,
   pageToBlocks,
   refsToIndex,
-} from '../../../../../src/features/history/embedded/machine/pages.js';
+} from '../../../../../src/features/history/embedded/machine/pages.ts';
 
 function drawBlocks(random: Random, day: number): Block[] {
   return Array.from({ length: 1 + random.below(6) }, () => {

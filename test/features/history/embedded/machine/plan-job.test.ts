@@ -6,14 +6,14 @@ import {
   type Manifest,
   type Table,
   tablesToRuns,
-} from '../../../../../src/features/history/embedded/machine/manifest.js';
+} from '../../../../../src/features/history/embedded/machine/manifest.ts';
 import {
   fanIn,
   type Job,
   planJob,
   type PlanState,
   sumBytes,
-} from '../../../../../src/features/history/embedded/machine/plan-job.js';
+} from '../../../../../src/features/history/embedded/machine/plan-job.ts';
 
 const today = 20_000;
 const nowMs = (today + 0.5) * dayMs;

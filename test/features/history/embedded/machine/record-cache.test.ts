@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { RecordCache } from '../../../../../src/features/history/embedded/machine/record-cache.js';
+import { RecordCache } from '../../../../../src/features/history/embedded/machine/record-cache.ts';
 
 describe('RecordCache', () => {
   it('evicts the least recently used entry, and counts weights that were added or replaced', () => {

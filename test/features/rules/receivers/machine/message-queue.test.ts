@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Alarm } from '../../../../../src/features/rules/api/rule-state.js';
-import { MessageQueue, type QueuedMessage } from '../../../../../src/features/rules/receivers/machine/message-queue.js';
+import type { Alarm } from '../../../../../src/features/rules/api/rule-state.ts';
+import { MessageQueue, type QueuedMessage } from '../../../../../src/features/rules/receivers/machine/message-queue.ts';
 
 const sent = { kind: 'sent', pauseMs: 0 } as const;
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { after, toMonotonicMs } from '../../../../../src/base/clock.js';
-import { EtcdBackend } from '../../../../../src/state/registry/external/etcd/etcd-backend.js';
-import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
-import { testClientOptions } from '../../../../../src/testing/registry-test-client.js';
+import { after, toMonotonicMs } from '../../../../../src/base/clock.ts';
+import { EtcdBackend } from '../../../../../src/state/registry/external/etcd/etcd-backend.ts';
+import { NodeClock } from '../../../../../src/io/nodejs/node-clock.ts';
+import { testClientOptions } from '../../../../../src/testing/registry-test-client.ts';
 
 describe('a commit to etcd', () => {
   const cases = [

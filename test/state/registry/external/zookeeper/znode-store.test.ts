@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { WarningLog } from '../../../../../src/base/warning-log.js';
-import { silentLogger } from '../../../../../src/base/logger.js';
-import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
-import { writeHead } from '../../../../../src/state/registry/external/zookeeper/znode-records.js';
-import { ZnodeStore } from '../../../../../src/state/registry/external/zookeeper/znode-store.js';
-import type { Znode, ZookeeperClient } from '../../../../../src/state/registry/external/zookeeper/zookeeper-client.js';
+import { WarningLog } from '../../../../../src/base/warning-log.ts';
+import { silentLogger } from '../../../../../src/base/logger.ts';
+import { NodeClock } from '../../../../../src/io/nodejs/node-clock.ts';
+import { writeHead } from '../../../../../src/state/registry/external/zookeeper/znode-records.ts';
+import { ZnodeStore } from '../../../../../src/state/registry/external/zookeeper/znode-store.ts';
+import type { Znode, ZookeeperClient } from '../../../../../src/state/registry/external/zookeeper/zookeeper-client.ts';
 
 describe('the znodes of the registry', () => {
   it('treat a lagging leader as data loss, but not a lagging follower', async () => {

@@ -5,7 +5,7 @@ import {
   readMultiResult,
   readStrings,
   writePacket,
-} from '../../../../../src/state/registry/external/zookeeper/zookeeper-wire.js';
+} from '../../../../../src/state/registry/external/zookeeper/zookeeper-wire.ts';
 
 describe('ZooKeeper packets', () => {
   it('round-trip in chunks of any size', async () => {

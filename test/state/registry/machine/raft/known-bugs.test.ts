@@ -1,13 +1,13 @@
 /** Bugs that other implementations of Raft have shipped. Those of disks and clients are in test/state/registry/embedded/known-bugs.test.ts. */
 import assert from 'node:assert/strict';
-import { emptyBytes } from '../../../../../src/base/bytes.js';
-import { toMonotonicMs } from '../../../../../src/base/clock.js';
-import { pickRandom, SeededRandom } from '../../../../../src/base/random.js';
-import { defaultRaftRules, type RaftEffects } from '../../../../../src/state/registry/machine/raft/raft-effects.js';
-import { type RaftEntry, votersToBytes } from '../../../../../src/state/registry/machine/raft/raft-entry.js';
-import { RaftMachine } from '../../../../../src/state/registry/machine/raft/raft-machine.js';
-import type { RaftMessage } from '../../../../../src/state/registry/machine/raft/raft-message.js';
-import { RaftLab } from '../../../../../src/testing/scenarios/registry/raft-lab.js';
+import { emptyBytes } from '../../../../../src/base/bytes.ts';
+import { toMonotonicMs } from '../../../../../src/base/clock.ts';
+import { pickRandom, SeededRandom } from '../../../../../src/base/random.ts';
+import { defaultRaftRules, type RaftEffects } from '../../../../../src/state/registry/machine/raft/raft-effects.ts';
+import { type RaftEntry, votersToBytes } from '../../../../../src/state/registry/machine/raft/raft-entry.ts';
+import { RaftMachine } from '../../../../../src/state/registry/machine/raft/raft-machine.ts';
+import type { RaftMessage } from '../../../../../src/state/registry/machine/raft/raft-message.ts';
+import { RaftLab } from '../../../../../src/testing/scenarios/registry/raft-lab.ts';
 
 const votersOf = (...ids: string[]) => ids.map((id) => ({ id, address: id }));
 const three = votersOf('a', 'b', 'c');

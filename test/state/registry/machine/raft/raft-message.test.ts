@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import type { RaftEntry } from '../../../../../src/state/registry/machine/raft/raft-entry.js';
+import type { RaftEntry } from '../../../../../src/state/registry/machine/raft/raft-entry.ts';
 import {
   decodeRaftMessage,
   encodeRaftMessage,
   type RaftMessage,
-} from '../../../../../src/state/registry/machine/raft/raft-message.js';
+} from '../../../../../src/state/registry/machine/raft/raft-message.ts';
 
 const number = fc.nat();
 const flag = fc.boolean();

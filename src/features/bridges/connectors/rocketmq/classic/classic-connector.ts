@@ -5,17 +5,17 @@ import type {
   BridgePlan,
   BridgeServer,
   BridgeSettings,
-} from '../../../api/bridge.js';
-import type { EventFunction } from '../../../file/field-kinds.js';
-import { parseFields } from '../../../file/fields.js';
-import { requireString } from '../../clients.js';
-import { rocketmqClassicFields, rocketmqClassicForwardFields, rocketmqSubscriptionFields } from '../../options.js';
-import { ClassicWriter } from './classic-writer.js';
-import { ConnectionPool } from './connection-pool.js';
-import { GroupMember } from './group-member.js';
-import { NameServers, noTopicError } from './name-servers.js';
-import type { GroupSettings, Subscription } from './subscriptions.js';
-import { sendHeartbeat, type LinkDeps, TopicBrokers, type WriteTopic } from './write-targets.js';
+} from '../../../api/bridge.ts';
+import type { EventFunction } from '../../../file/field-kinds.ts';
+import { parseFields } from '../../../file/fields.ts';
+import { requireString } from '../../clients.ts';
+import { rocketmqClassicFields, rocketmqClassicForwardFields, rocketmqSubscriptionFields } from '../../options.ts';
+import { ClassicWriter } from './classic-writer.ts';
+import { ConnectionPool } from './connection-pool.ts';
+import { GroupMember } from './group-member.ts';
+import { NameServers, noTopicError } from './name-servers.ts';
+import type { GroupSettings, Subscription } from './subscriptions.ts';
+import { sendHeartbeat, type LinkDeps, TopicBrokers, type WriteTopic } from './write-targets.ts';
 
 interface Forward extends WriteTopic {
   readonly tag: EventFunction<string> | undefined;

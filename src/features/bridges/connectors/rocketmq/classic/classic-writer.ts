@@ -1,14 +1,14 @@
-import { CancelSource } from '../../../../../base/cancel.js';
-import { ClusterError, withoutCode } from '../../../../../base/errors.js';
-import { bytesToText } from '../../../../../base/text.js';
-import { retryDelayMs } from '../../../../../base/time/backoff.js';
-import { sleep, waitFor } from '../../../../../base/time/waiting.js';
-import type { BridgeFailure, BridgeMessage } from '../../../api/bridge.js';
-import type { EventFunction } from '../../../file/field-kinds.js';
-import { headersOf, forwardOf } from '../../clients.js';
-import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../../outcome.js';
-import { toMessageId } from '../message-id.js';
-import type { Host } from './connection-pool.js';
+import { CancelSource } from '../../../../../base/cancel.ts';
+import { ClusterError, withoutCode } from '../../../../../base/errors.ts';
+import { bytesToText } from '../../../../../base/text.ts';
+import { retryDelayMs } from '../../../../../base/time/backoff.ts';
+import { sleep, waitFor } from '../../../../../base/time/waiting.ts';
+import type { BridgeFailure, BridgeMessage } from '../../../api/bridge.ts';
+import type { EventFunction } from '../../../file/field-kinds.ts';
+import { headersOf, forwardOf } from '../../clients.ts';
+import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../../outcome.ts';
+import { toMessageId } from '../message-id.ts';
+import type { Host } from './connection-pool.ts';
 import {
   responseCodes,
   responseToError,
@@ -17,7 +17,7 @@ import {
   isForbidden,
   type Request,
   requestCodes,
-} from './frames.js';
+} from './frames.ts';
 import {
   batchToBytes,
   bodyBytesMax,
@@ -25,10 +25,10 @@ import {
   type EncodedBody,
   propertiesToBytes,
   sizeOf,
-} from './messages.js';
-import { noTopicError } from './name-servers.js';
-import { chooseQueue } from './routes.js';
-import type { TopicBroker, LinkDeps, TopicBrokers } from './write-targets.js';
+} from './messages.ts';
+import { noTopicError } from './name-servers.ts';
+import { chooseQueue } from './routes.ts';
+import type { TopicBroker, LinkDeps, TopicBrokers } from './write-targets.ts';
 
 /** An item of the bridge's `forwards`, with the brokers of the topic to which it sends. */
 export interface WriterForward {

@@ -1,9 +1,9 @@
-import { ClusterError, errorText, withoutCode } from '../../../../../base/errors.js';
-import { within } from '../../../../../base/time/waiting.js';
-import type { Connection } from '../../../../../io/transport/connections.js';
-import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
-import { hostToString } from '../../clients.js';
-import { responseCodes, flags, type Frame, FrameSplitter, type Request, requestToBytes } from './frames.js';
+import { ClusterError, errorText, withoutCode } from '../../../../../base/errors.ts';
+import { within } from '../../../../../base/time/waiting.ts';
+import type { Connection } from '../../../../../io/transport/connections.ts';
+import type { BridgeContext, BridgeServer } from '../../../api/bridge.ts';
+import { hostToString } from '../../clients.ts';
+import { responseCodes, flags, type Frame, FrameSplitter, type Request, requestToBytes } from './frames.ts';
 
 /** A name server or a broker. */
 export interface Host {

@@ -3,9 +3,9 @@
  * and a body.
  */
 import { createHmac } from 'node:crypto';
-import { ByteReader, ByteWriter, emptyBytes } from '../../../../../base/bytes.js';
-import { ClusterError, readField } from '../../../../../base/errors.js';
-import { bytesToText, textToBytes } from '../../../../../base/text.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../../../base/bytes.ts';
+import { ClusterError, readField } from '../../../../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../../../../base/text.ts';
 
 /** Request codes. */
 export const requestCodes = {

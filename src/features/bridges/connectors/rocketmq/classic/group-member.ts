@@ -1,11 +1,11 @@
-import { ClusterError, errorText, readField, withoutCode } from '../../../../../base/errors.js';
-import { LimitedLog } from '../../../../../base/limited-log.js';
-import { Listeners } from '../../../../../base/listeners.js';
-import { bytesToText, textToBytes } from '../../../../../base/text.js';
-import { sleep, waitUntil } from '../../../../../base/time/waiting.js';
-import type { BridgeServer } from '../../../api/bridge.js';
-import { hostToString } from '../../clients.js';
-import { ConnectionPool, type Host } from './connection-pool.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../../../base/errors.ts';
+import { LimitedLog } from '../../../../../base/limited-log.ts';
+import { Listeners } from '../../../../../base/listeners.ts';
+import { bytesToText, textToBytes } from '../../../../../base/text.ts';
+import { sleep, waitUntil } from '../../../../../base/time/waiting.ts';
+import type { BridgeServer } from '../../../api/bridge.ts';
+import { hostToString } from '../../clients.ts';
+import { ConnectionPool, type Host } from './connection-pool.ts';
 import {
   type Frame,
   jsonBytesMax,
@@ -15,13 +15,13 @@ import {
   type Request,
   requestCodes,
   requireOk,
-} from './frames.js';
-import { type Deliver, Inbox } from './inbox.js';
-import { noTopicError } from './name-servers.js';
-import { QueueReader, type ReaderParts } from './queue-reader.js';
-import { type Queue, queueToString, readQueue, shareOf, type TopicRoute } from './routes.js';
-import { filterOf, type GroupSettings, retryTopicOf } from './subscriptions.js';
-import type { LinkDeps } from './write-targets.js';
+} from './frames.ts';
+import { type Deliver, Inbox } from './inbox.ts';
+import { noTopicError } from './name-servers.ts';
+import { QueueReader, type ReaderParts } from './queue-reader.ts';
+import { type Queue, queueToString, readQueue, shareOf, type TopicRoute } from './routes.ts';
+import { filterOf, type GroupSettings, retryTopicOf } from './subscriptions.ts';
+import type { LinkDeps } from './write-targets.ts';
 
 /**
  * Interval of the rebalance rounds, which renew locks and membership. A broker expires a lock after 60 s, and a member

@@ -1,4 +1,4 @@
-import type { ReceivedMessage } from '../../../api/bridge.js';
+import type { ReceivedMessage } from '../../../api/bridge.ts';
 
 /** Passes received messages to the bridge. */
 export type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;

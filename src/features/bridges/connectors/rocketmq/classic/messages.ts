@@ -3,11 +3,11 @@
  * broker stores them.
  */
 import zlib from 'node:zlib';
-import { ByteReader, ByteWriter } from '../../../../../base/bytes.js';
-import { ClusterError, errorText } from '../../../../../base/errors.js';
-import { bytesToText, textToBytes } from '../../../../../base/text.js';
-import { frameBytesMax, malformed } from './frames.js';
-import { readLz4Frame } from '../../lz4-frame.js';
+import { ByteReader, ByteWriter } from '../../../../../base/bytes.ts';
+import { ClusterError, errorText } from '../../../../../base/errors.ts';
+import { bytesToText, textToBytes } from '../../../../../base/text.ts';
+import { frameBytesMax, malformed } from './frames.ts';
+import { readLz4Frame } from '../../lz4-frame.ts';
 
 /** An encoded outgoing message. */
 export interface EncodedBody {

@@ -1,10 +1,10 @@
-import { ClusterError } from '../../../../../base/errors.js';
-import { LimitedLog } from '../../../../../base/limited-log.js';
-import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
-import { hostToString } from '../../clients.js';
-import { ConnectionPool, type Host } from './connection-pool.js';
-import { responseCodes, requestCodes, requireOk } from './frames.js';
-import { readRoute, type TopicRoute } from './routes.js';
+import { ClusterError } from '../../../../../base/errors.ts';
+import { LimitedLog } from '../../../../../base/limited-log.ts';
+import type { BridgeContext, BridgeServer } from '../../../api/bridge.ts';
+import { hostToString } from '../../clients.ts';
+import { ConnectionPool, type Host } from './connection-pool.ts';
+import { responseCodes, requestCodes, requireOk } from './frames.ts';
+import { readRoute, type TopicRoute } from './routes.ts';
 
 const defaultPort = 9876;
 

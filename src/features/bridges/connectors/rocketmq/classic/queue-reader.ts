@@ -1,11 +1,11 @@
-import { sleep } from '../../../../../base/time/waiting.js';
-import type { BridgeContext } from '../../../api/bridge.js';
-import type { ConnectionPool, Host } from './connection-pool.js';
-import { responseCodes, responseToError, type Frame, readOffset, requestCodes, requireOk } from './frames.js';
-import type { Inbox } from './inbox.js';
-import { readPulledMessages } from './messages.js';
-import { type Queue, queueToString } from './routes.js';
-import { filterOf, type GroupSettings, retryTopicOf, toReceived } from './subscriptions.js';
+import { sleep } from '../../../../../base/time/waiting.ts';
+import type { BridgeContext } from '../../../api/bridge.ts';
+import type { ConnectionPool, Host } from './connection-pool.ts';
+import { responseCodes, responseToError, type Frame, readOffset, requestCodes, requireOk } from './frames.ts';
+import type { Inbox } from './inbox.ts';
+import { readPulledMessages } from './messages.ts';
+import { type Queue, queueToString } from './routes.ts';
+import { filterOf, type GroupSettings, retryTopicOf, toReceived } from './subscriptions.ts';
 
 export interface ReaderParts {
   readonly context: BridgeContext;

@@ -2,10 +2,10 @@
  * Parses the routes of RocketMQ topics, which list their brokers and queues. It also maps the key of a message to a
  * queue, so that the key keeps its order, and divides the queues among the members of a consumer group.
  */
-import { readField } from '../../../../../base/errors.js';
-import { hashText } from '../../../../../base/hash.js';
-import type { Host } from './connection-pool.js';
-import { malformed, readJson, readList } from './frames.js';
+import { readField } from '../../../../../base/errors.ts';
+import { hashText } from '../../../../../base/hash.ts';
+import type { Host } from './connection-pool.ts';
+import { malformed, readJson, readList } from './frames.ts';
 
 /** The queues of a topic on one broker. The number of read or write queues is 0 without the respective permission. */
 export interface BrokerRoute {

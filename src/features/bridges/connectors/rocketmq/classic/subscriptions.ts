@@ -1,7 +1,7 @@
 /** Matches the messages that are pulled from RocketMQ to the subscriptions of a bridge, by topic and tag. */
-import type { ReceivedMessage } from '../../../api/bridge.js';
-import { isSystemProperty, type PulledMessage, unpack } from './messages.js';
-import { type Queue, queueToString } from './routes.js';
+import type { ReceivedMessage } from '../../../api/bridge.ts';
+import { isSystemProperty, type PulledMessage, unpack } from './messages.ts';
+import { type Queue, queueToString } from './routes.ts';
 
 /** An item of `subscription`. */
 export interface Subscription {

@@ -1,9 +1,9 @@
-import { ClusterError } from '../../../../../base/errors.js';
-import type { BridgeContext } from '../../../api/bridge.js';
-import type { ConnectionPool, Host } from './connection-pool.js';
-import { jsonRequest, requestCodes, requireOk } from './frames.js';
-import { type NameServers, noTopicError } from './name-servers.js';
-import { type BrokerRoute, brokersMax, chooseBroker, type TopicRoute } from './routes.js';
+import { ClusterError } from '../../../../../base/errors.ts';
+import type { BridgeContext } from '../../../api/bridge.ts';
+import type { ConnectionPool, Host } from './connection-pool.ts';
+import { jsonRequest, requestCodes, requireOk } from './frames.ts';
+import { type NameServers, noTopicError } from './name-servers.ts';
+import { type BrokerRoute, brokersMax, chooseBroker, type TopicRoute } from './routes.ts';
 
 /** The topic to which an item of the bridge's `forwards` sends, with its settings. */
 export interface WriteTopic {

@@ -6,11 +6,11 @@
  * A run has a budget of steps, and throws when it is exhausted. `run.charge(n)` uses up `n` steps.
  * `run.chargeFor(value)` uses up steps according to the size of a value, and returns the value.
  */
-import { describeGiven } from '../../../../../base/option-checks.js';
-import { findOwn } from '../../../models/document-field.js';
-import { formatWithPercent } from './formats.js';
-import { type Call, type Callable, filters, functions, methods, tests } from './functions.js';
-import type { Tokens } from './tokens.js';
+import { describeGiven } from '../../../../../base/option-checks.ts';
+import { findOwn } from '../../../models/document-field.ts';
+import { formatWithPercent } from './formats.ts';
+import { type Call, type Callable, filters, functions, methods, tests } from './functions.ts';
+import type { Tokens } from './tokens.ts';
 import {
   comparisons,
   type Compute,
@@ -22,7 +22,7 @@ import {
   toNumber,
   toText,
   unsupported,
-} from './values.js';
+} from './values.ts';
 
 /** The expression that evaluates to the missing value. */
 export const nothing: Compute = () => undefined;

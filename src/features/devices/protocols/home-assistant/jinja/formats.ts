@@ -2,8 +2,8 @@
  * Python's string and time formatting, for the Jinja templates of Home Assistant devices. `run.chargeFor` counts the
  * output against the template's work budget, and returns its argument.
  */
-import { timeToText } from '../../../../../base/date-text.js';
-import { failure, type Run, toNumber, toText } from './values.js';
+import { timeToText } from '../../../../../base/date-text.ts';
+import { failure, type Run, toNumber, toText } from './values.ts';
 
 /** Fills a format string such as `%02x`, like Python's `%` operator. */
 export function formatWithPercent(run: Run, text: string, values: readonly unknown[]): string {

@@ -6,14 +6,14 @@
  * built-in that does more work than one pass over its arguments must pay for it: `run.charge(n)` uses up `n` steps, and
  * `run.chargeFor(value)` uses up steps according to the size of a value, and returns the value.
  */
-import { findNumber } from '../../../../../config/read-leaf.js';
-import { isLongInteger } from '../../../../../base/parse-json.js';
-import { findIsoTimeMs } from '../../../../../base/time/epoch.js';
-import { hasFields } from '../../../../../base/value-paths.js';
-import { findOwn } from '../../../models/document-field.js';
-import { findJson } from '../../payloads.js';
-import { formatTime, formatWithBraces, formatWithPercent, timeToValue } from './formats.js';
-import { matchesOf } from './patterns.js';
+import { findNumber } from '../../../../../config/read-leaf.ts';
+import { isLongInteger } from '../../../../../base/parse-json.ts';
+import { findIsoTimeMs } from '../../../../../base/time/epoch.ts';
+import { hasFields } from '../../../../../base/value-paths.ts';
+import { findOwn } from '../../../models/document-field.ts';
+import { findJson } from '../../payloads.ts';
+import { formatTime, formatWithBraces, formatWithPercent, timeToValue } from './formats.ts';
+import { matchesOf } from './patterns.ts';
 import {
   calculate,
   charactersPerStep,
@@ -28,7 +28,7 @@ import {
   toNumber,
   toSearchString,
   toText,
-} from './values.js';
+} from './values.ts';
 
 /** The arguments of a call. The caller has already charged for reading each of them once. */
 export interface Call {

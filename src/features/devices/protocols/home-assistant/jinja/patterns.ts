@@ -3,9 +3,9 @@
  * compiling and matching is charged to `run`, the template's evaluation, which throws when its step budget is
  * exhausted.
  */
-import { BoundedMap } from '../../../../../base/collections/bounded-map.js';
-import { type LinearPattern, toLinearPattern } from '../../../../../expression/patterns.js';
-import { failure, type Run, toText } from './values.js';
+import { BoundedMap } from '../../../../../base/collections/bounded-map.ts';
+import { type LinearPattern, toLinearPattern } from '../../../../../expression/patterns.ts';
+import { failure, type Run, toText } from './values.ts';
 
 /** One match of a regular expression. `groups[0]` is the whole match, and `start` is its offset. */
 export interface Match {

@@ -3,10 +3,10 @@
  * closures. A part is literal text or the tokens of one tag. A `Run` is the state of one evaluation: its variables, and
  * the step budget to which all work is charged.
  */
-import { hasFields } from '../../../../../base/value-paths.js';
-import { ExpressionReader, evaluateCondition } from './expression.js';
-import type { Part, Tokens } from './tokens.js';
-import { type Compute, failure, findMember, type Run, toList, unsupported } from './values.js';
+import { hasFields } from '../../../../../base/value-paths.ts';
+import { ExpressionReader, evaluateCondition } from './expression.ts';
+import type { Part, Tokens } from './tokens.ts';
+import { type Compute, failure, findMember, type Run, toList, unsupported } from './values.ts';
 
 /** A compiled part of a template. It appends what it prints to `output`. */
 export type Statement = (run: Run, output: unknown[]) => void;

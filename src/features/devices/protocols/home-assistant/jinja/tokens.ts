@@ -1,6 +1,6 @@
 /** The tokenizer for the Jinja templates that Home Assistant devices announce. */
-import { describeGiven } from '../../../../../base/option-checks.js';
-import { unsupported } from './values.js';
+import { describeGiven } from '../../../../../base/option-checks.ts';
+import { unsupported } from './values.ts';
 
 /** Literal text between tags, or the tokens of an output (`{{ }}`) or a statement (`{% %}`). */
 export type Part = string | { readonly isStatement: boolean; readonly tokens: Tokens };

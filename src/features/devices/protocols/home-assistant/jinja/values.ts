@@ -3,10 +3,10 @@
  * evaluation, and Python's conversions and operators on JSON values. Templates are untrusted, so their work is counted
  * in steps and limited by a budget.
  */
-import { findNumber } from '../../../../../config/read-leaf.js';
-import { ClusterError } from '../../../../../base/errors.js';
-import { isLongInteger } from '../../../../../base/parse-json.js';
-import { hasFields } from '../../../../../base/value-paths.js';
+import { findNumber } from '../../../../../config/read-leaf.ts';
+import { ClusterError } from '../../../../../base/errors.ts';
+import { isLongInteger } from '../../../../../base/parse-json.ts';
+import { hasFields } from '../../../../../base/value-paths.ts';
 
 /** The state of one evaluation of a template: its variables and its step budget. */
 export class Run {
