@@ -3,6 +3,6 @@ apiVersion: v2
 name: scalebus
 description: A cluster of scalebus nodes with an MQTT broker and a console
 type: application
-version: 0.4.0
-appVersion: 0.4.0
+version: 0.5.0
+appVersion: 0.5.0
 kubeVersion: '>=1.25.0-0'

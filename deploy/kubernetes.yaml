@@ -65,7 +65,7 @@ spec:
           labelSelector: { matchLabels: { app: scalebus } }
       containers:
         - name: scalebus
-          image: registry.example/scalebus:0.4.0
+          image: registry.example/scalebus:0.5.0
           args: [node, --json]
           env:
             - { name: SCALEBUS_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }

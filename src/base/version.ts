@@ -1,2 +1,2 @@
 /** The release of this package; a test compares it with package.json. */
-export const packageVersion: string = '0.4.0';
+export const packageVersion: string = '0.5.0';
