@@ -8,7 +8,6 @@ import { anyText, flag, names, optional, pairs, required, unchecked } from '../.
 import { defineWire, idempotent } from '../../host/operations/wire.ts';
 import type { DeviceFilter, DeviceState } from './api.ts';
 import type { Scoped } from './caller-scope.ts';
-import { findForFilter } from './legacy-routing.ts';
 
 /** The service that has the methods of the operations. */
 export const service = {
@@ -18,11 +17,11 @@ export const service = {
 } as const;
 
 /** The method that counts devices. */
-export const count = {
-  ...defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
-  // During a rolling upgrade, selects the nodes that are able to serve the request.
-  findSupportingNodes: findForFilter,
-};
+export const count = defineWire(
+  service,
+  'count',
+  call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent),
+);
 
 /** The flag that chooses devices by their desired state. */
 export const desiredStateFlag = flag(

@@ -3,8 +3,7 @@
  *
  * The fields of an operation:
  * - `right`: the permission that it needs.
- * - `wire`: the RPC method of the directory. Its `findSupportingNodes` selects the nodes that support a request during
- *   an upgrade.
+ * - `wire`: the RPC method of the directory.
  * - `http`, `cli`: its route and its command. `commands` names hand-written commands that do the same, and `differs`
  *   notes how the route differs from them.
  * - `send`: converts the input to that of the method. `handleHttp` replaces the whole default HTTP handler.
@@ -75,7 +74,6 @@ import { desiredOperations } from './desired/desired-operations.ts';
 import { putWithinHeap } from './put-within-heap.ts';
 import { escapeControls } from '../../base/log-text.ts';
 import { unchanged } from '../../host/operations/tenant-call.ts';
-import { findForFilter, findHistoryRemovers } from './legacy-routing.ts';
 import {
   deviceOfTenant,
   findOwnRow,
@@ -94,10 +92,7 @@ export type DeviceInput<More = unknown> = Scoped<{ readonly device: string } & M
 
 type Command = Omit<DeviceCommandOptions, 'signal'> & { readonly name: string; readonly input?: unknown };
 
-const list = {
-  ...defineWire(service, 'list', call<Scoped<DeviceQuery> | undefined, DevicePage>(idempotent)),
-  findSupportingNodes: findForFilter,
-};
+const list = defineWire(service, 'list', call<Scoped<DeviceQuery> | undefined, DevicePage>(idempotent));
 const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
 const get = defineWire(service, 'get', call<DeviceInput, DeviceInfo>(idempotent));
 /**
@@ -128,10 +123,7 @@ const put = defineWire(
   call<DeviceInput<{ entry?: DeviceEntry }>, 'added' | 'changed' | 'unchanged'>(idempotent),
 );
 
-const remove = {
-  ...defineWire(service, 'remove', call<DeviceInput<{ history?: boolean }>, boolean>()),
-  findSupportingNodes: findHistoryRemovers,
-};
+const remove = defineWire(service, 'remove', call<DeviceInput<{ history?: boolean }>, boolean>());
 
 /** Returns the products of a node. */
 export const productsWire = defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent));

@@ -52,7 +52,7 @@ import type { NodeListeners } from './fleet-operations.ts';
 import { desiredRole } from './desired/desired-state-loader.ts';
 import { deviceMetrics } from './device-metrics.ts';
 import { uptimeOf } from './api/uptime.ts';
-import { historyTag, desiredStateTag } from './legacy-routing.ts';
+import { tagsFor040 } from '../../host/upgrade-from-0.4.ts';
 
 /** Updates `epochs` to hold exactly the given members. Returns whether one has joined, left or restarted. */
 function updateEpochs(epochs: Map<string, number>, members: readonly Pick<Member, 'name' | 'epoch'>[]): boolean {
@@ -184,7 +184,7 @@ function serveDevices(node: FeatureHost, devices: NodeDevices): void {
     (device, options) => removeDevice(node, device, options),
     listeners,
   );
-  node.rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '', [desiredStateTag]: '' } });
+  node.rpc.register(devicesContract, handlers, { id: 'node', tags: tagsFor040.devices });
 }
 
 function historySourcesOf(node: FeatureHost, bridgeHistoryOf: HistorySources['ofBridge']): HistorySources {

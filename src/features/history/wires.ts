@@ -3,9 +3,7 @@
  * data of devices. A *wire* is the typed descriptor of one method. A *point* has the values of one device at one time.
  */
 import { call, stream } from '../../cluster/rpc/contract.ts';
-import { ClusterError } from '../../base/errors.ts';
-import { byMethod, findCapable } from '../../host/capabilities.ts';
-import { contractOf, defineWire, idempotent, type Wire } from '../../host/operations/wire.ts';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
 import type { DeviceName } from '../devices/api.ts';
 import type {
   HistoryAnswer,
@@ -87,10 +85,8 @@ export const wires = {
   ),
   write: defineWire(historyService, 'write', call<ScopedInput<WriteRequest>, WriteResult>(idempotent)),
   remove: defineWire(historyService, 'remove', call<ScopedInput<{ readonly device: DeviceName }>>(idempotent)),
-  removeRange: onCapableNodes(
-    defineWire(historyService, 'removeRange', call<ScopedInput<HistoryRemovedRange>, HistoryCorrected>()),
-  ),
-  move: onCapableNodes(defineWire(historyService, 'move', call<ScopedInput<HistoryMove>, HistoryCorrected>())),
+  removeRange: defineWire(historyService, 'removeRange', call<ScopedInput<HistoryRemovedRange>, HistoryCorrected>()),
+  move: defineWire(historyService, 'move', call<ScopedInput<HistoryMove>, HistoryCorrected>()),
   compact: defineWire(historyService, 'compact', call<undefined, readonly string[]>(idempotent)),
 };
 
@@ -98,16 +94,3 @@ export const historyContract = contractOf(
   historyService,
   Object.values(wires).map((wire) => ({ wire })),
 );
-
-/**
- * Routes a method only to nodes that implement it, since older releases do not. The call throws `incompatible` if there
- * is none.
- */
-function onCapableNodes<W extends Wire>(wire: W): W {
-  const findCapableNodes: Wire['findSupportingNodes'] = async (_input, instances) => {
-    const capable = findCapable(await instances(), byMethod(wire.name));
-    if (capable.length > 0) return capable;
-    throw new ClusterError('incompatible', 'no node can correct a history: upgrade the nodes first', { ran: false });
-  };
-  return { ...wire, findSupportingNodes: findCapableNodes };
-}

@@ -1,4 +1,3 @@
-import type { ServiceInstance } from '../../../cluster/rpc/api.ts';
 import { call } from '../../../cluster/rpc/contract.ts';
 import { choice, duration, fields, number } from '../../../config/kinds.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
@@ -12,7 +11,6 @@ import { defineWire, idempotent } from '../../../host/operations/wire.ts';
 import type { WantedValues, WantOptions } from '../api.ts';
 import { callInScope, withCallerScope, type Scoped } from '../caller-scope.ts';
 import { desiredValuesToLine } from '../commands/device-lines.ts';
-import { findWithDesiredState } from '../legacy-routing.ts';
 import { count, service } from '../operation-inputs.ts';
 import { toClusterScope } from '../tenant-calls.ts';
 
@@ -20,18 +18,9 @@ type SetInput = WantOptions & { readonly target: string; readonly values: Readon
 /** Input of the list operation. `tenant` selects whose products and labels are listed. */
 type ListInput = Scoped<{ readonly target?: string; readonly tenant?: string }>;
 
-const setWire = {
-  ...defineWire(service, 'want', call<Scoped<SetInput>, WantedValues>(idempotent)),
-  findSupportingNodes: findCapableNodes,
-};
-const removeWire = {
-  ...defineWire(service, 'unwant', call<Scoped<{ readonly target: string }>, boolean>()),
-  findSupportingNodes: findCapableNodes,
-};
-const listWire = {
-  ...defineWire(service, 'wanted', call<ListInput | undefined, readonly WantedValues[]>(idempotent)),
-  findSupportingNodes: findCapableNodes,
-};
+const setWire = defineWire(service, 'want', call<Scoped<SetInput>, WantedValues>(idempotent));
+const removeWire = defineWire(service, 'unwant', call<Scoped<{ readonly target: string }>, boolean>());
+const listWire = defineWire(service, 'wanted', call<ListInput | undefined, readonly WantedValues[]>(idempotent));
 
 const targetHelp = 'product/id, product/* or label=value';
 const syncOptions = {
@@ -139,12 +128,4 @@ function toClusterListInput(input: ListInput | undefined, tenant: string): ListI
 
 function toTenantValues(desired: WantedValues): WantedValues {
   return { ...desired, target: toOwnName(desired.target) };
-}
-
-/** Selects the nodes that support desired state, or returns `undefined` if all do. */
-async function findCapableNodes(
-  _input: unknown,
-  instances: () => Promise<readonly ServiceInstance[]>,
-): Promise<readonly string[] | undefined> {
-  return findWithDesiredState(await instances());
 }
