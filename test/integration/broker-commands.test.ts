@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { createProgram } from '../../src/cli/commands.ts';
-import { call, defineService } from '../../src/cluster/rpc/contract.ts';
-import { hostOf } from '../../src/host/host-of.ts';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.ts';
 import { KeptTerminal } from '../cli/cli-fixture.ts';
 
@@ -71,12 +69,6 @@ describe('the commands for an MQTT broker', function commands() {
   it('report the result of a rebalance', async () => {
     await connect(true);
     assert.equal(await scalebus('client', 'rebalance'), 'a  1 -> 1 clients\ndisconnected 0\nbalanced');
-  });
-
-  it('rebalance nothing while a broker has an earlier release', async () => {
-    const earlier = defineService('scalebus.mqtt', { version: '1.0.0', methods: { kick: call<string, boolean>() } });
-    hostOf(node).rpc.register(earlier, { kick: () => false });
-    assert.match(await scalebus('client', 'rebalance'), /node a runs a release that cannot rebalance/);
   });
 
   it('report that no broker is running', async () => {

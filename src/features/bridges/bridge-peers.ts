@@ -7,7 +7,6 @@ import { CancelSource } from '../../base/cancel.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
 import { normalizeTopic } from '../../base/topic.ts';
-import { byMethod, findMissingCapability } from '../../host/capabilities.ts';
 import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.ts';
 import { checkAppendOptions } from '../../state/streams/api/engine.ts';
 import type { HostNode } from '../../host/host-node.ts';
@@ -106,11 +105,6 @@ export class BridgePeers implements OtherBridges {
   constructor({ rpc }: HostNode) {
     this.#rpc = rpc;
     this.#client = rpc.client(peersContract);
-  }
-
-  /** True if any node runs bridges of a release that does not support `ConnectorState`. */
-  get hasEarlierRelease(): boolean {
-    return findMissingCapability(this.#rpc.instances(peersContract.name), byMethod('awaitPassing')).length > 0;
   }
 
   /** Registers the service instance of a bridge. Returns a function that unregisters it. */

@@ -1,6 +1,5 @@
 import type { RuleFunctions } from '../../expression/api.ts';
 import type { BridgeFile, BridgeSource } from './file/read-bridge.ts';
-import { ClusterError } from '../../base/errors.ts';
 import { selectsNodes } from '../../state/resources/api/open-document.ts';
 import { streams } from '../../state/streams/feature.ts';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
@@ -13,7 +12,6 @@ import { findRetentionLoss } from '../../state/streams/api/retention-loss.ts';
 import { fields } from '../../config/kinds.ts';
 import { readDocument as readFields } from '../../config/read.ts';
 import { withoutUndefined } from '../../base/option-checks.ts';
-import { findMissingCapability } from '../../host/capabilities.ts';
 
 /**
  * Creates the resource kind `bridge`, which defines how a node checks, tests, starts and stops a bridge whose document
@@ -29,7 +27,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   const bridge: ResourceKind = {
     // Bridges start before the rules that send to them.
     stage: 'storage',
-    check: async (document) => checkReplication(host, document, await read(document)),
+    check: async (document) => void (await read(document)),
     test: async (document) => (await load()).test(await read(document)),
     // Reports whether a new version lowers the retention of the queue, and so may delete queued messages.
     findLoss: ({ before, after }) => {
@@ -88,22 +86,6 @@ async function readDocument(
   // Otherwise, the other nodes would choose one of the selected nodes for each event, which breaks the order.
   const intake = findSpelling('intake', Object.keys(document.fields)) ?? 'intake';
   return read({ ...document, fields: { [intake]: 'oldest', ...document.fields } });
-}
-
-/**
- * Rejects a replicated queue on selected nodes while a data node runs an earlier release. That node could take over the
- * queue, and would not hand it to a selected node.
- */
-function checkReplication(host: FeatureHost, document: ResourceDocument, { queue }: BridgeFile): void {
-  const { copies = 1, strict = false } = queue;
-  if ((copies === 1 && !strict) || !selectsNodes(document)) return;
-  const dataNodes = host.find(streams)?.directory.dataNodes() ?? [];
-  const [outdatedNode] = findMissingCapability(dataNodes, ({ isCurrent }) => isCurrent);
-  if (outdatedNode === undefined) return;
-  throw new ClusterError(
-    'invalid-options',
-    `nodes: a queue with two replicas or more can move to node ${outdatedNode}, which has an earlier release; update it, or remove this field`,
-  );
 }
 
 async function readWithoutNode(source: BridgeSource, functions: RuleFunctions): Promise<BridgeFile> {

@@ -10,16 +10,14 @@
  * Operations with the permission `members` are calls between brokers. The handlers are in `broker-service.ts` and
  * `shared-deny-list.ts`.
  */
-import type { ServiceInstance } from '../../cluster/rpc/api.ts';
 import { call, stream } from '../../cluster/rpc/contract.ts';
 import { textToTime, timeFromNow } from '../../base/date-text.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { withoutUndefined } from '../../base/option-checks.ts';
-import { follow } from '../../host/operations/call-nodes.ts';
+import { follow, nodesOf } from '../../host/operations/call-nodes.ts';
 import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.ts';
 import { duration, fields, having } from '../../config/kinds.ts';
-import { byMethod, findMissingCapability } from '../../host/capabilities.ts';
-import { defineCommand, defineGroup, type CommandRuntime } from '../../host/commands/command.ts';
+import { defineCommand, defineGroup, type CommandCallOptions, type CommandRuntime } from '../../host/commands/command.ts';
 import {
   anyText,
   flag,
@@ -72,11 +70,7 @@ const kick = defineWire(brokerService, 'kick', call<string, boolean>());
 const endSession = defineWire(brokerService, 'endSession', call<string, boolean>());
 const listRetainedWire = defineWire(brokerService, 'retained', stream<ListQuery, ShownRetained>());
 const removeRetained = defineWire(brokerService, 'removeRetained', stream<string, number>());
-const rebalance = {
-  ...defineWire(brokerService, 'rebalance', call<RebalanceRequest, RebalanceReport>()),
-  // Selects the nodes that may handle the call.
-  findSupportingNodes: findRebalancer,
-};
+const rebalance = defineWire(brokerService, 'rebalance', call<RebalanceRequest, RebalanceReport>());
 /** Extra timeout for the last calls of a rebalance, after its `waitMs`. */
 const rebalanceGraceMs = 10_000;
 
@@ -163,16 +157,17 @@ export const operations = [
     input: rebalanceInput,
     wire: rebalance,
     http: 'POST /api/clients/rebalance',
-    handleHttp: ({ waitMs, withWills }, { invoke }) =>
-      invoke(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + rebalanceGraceMs }),
+    handleHttp: ({ waitMs, withWills }, { invoke, node }) =>
+      invoke(rebalance, { waitMs, withWills }, rebalanceOptions(nodesOf(node.rpc, brokerService), waitMs)),
     commands: ['client rebalance'],
   }),
   defineCommand({
     usage: 'client rebalance',
     summary: 'spread the connected clients evenly over the nodes',
     flags: rebalanceInput,
-    run: async ({ call: callWire, print }, { waitMs, withWills }) => {
-      const report = await callWire(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + rebalanceGraceMs });
+    run: async ({ call: callWire, nodesOf: findNodes, print }, { waitMs, withWills }) => {
+      const options = rebalanceOptions(await findNodes(brokerService), waitMs);
+      const report = await callWire(rebalance, { waitMs, withWills }, options);
       print(report, rebalanceToLines(report));
     },
   }),
@@ -308,19 +303,11 @@ export const brokerContract = contractOf(brokerService, operations);
 export const denyContract = contractOf(denyListService, operations);
 
 /**
- * Selects the broker that runs a rebalance. It is always the first by name, so that two concurrent requests reach the
- * same broker, which refuses the second.
+ * Returns the call options of a rebalance. It always goes to the first broker by name, so that two concurrent requests
+ * reach the same broker, which refuses the second.
  */
-async function findRebalancer(
-  _input: unknown,
-  instances: () => Promise<readonly ServiceInstance[]>,
-): Promise<readonly string[]> {
-  const all = await instances();
-  const [outdatedNode] = findMissingCapability(all, byMethod('rebalance'));
-  const nodes = all.map(({ node }) => node).toSorted();
-  if (outdatedNode === undefined) return nodes.slice(0, 1);
-  const text = `node ${outdatedNode} runs a release that cannot rebalance clients; upgrade all brokers first`;
-  throw new ClusterError('incompatible', text, { ran: false });
+function rebalanceOptions(brokers: readonly string[], waitMs: number): CommandCallOptions {
+  return withoutUndefined({ node: brokers[0], timeoutMs: waitMs + rebalanceGraceMs });
 }
 
 function toQuery(text: string, after: string | undefined): ListQuery {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
-import { settledSessionsCapability } from '../../../src/host/member-traits.ts';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
 import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
@@ -46,21 +45,15 @@ describe('a fleet with persistent sessions on three nodes with replication', () 
 });
 
 describe('a connect', () => {
-  it('polls for earlier wills only if the owner of its slot runs an earlier release @slow', async () => {
+  it('does not poll the owner of its slot for earlier wills if there are none @slow', async () => {
     const brokers = await startBrokers();
-    const countPolls = async (prefix: string): Promise<number> => {
-      const request = mock.method(BrokerPeers.prototype, 'request');
-      try {
-        await connect(brokers, 'a', { clientId: keyOf(brokers, 'b', prefix) });
-        return request.mock.calls.filter(({ arguments: [, { kind }] }) => kind === 'wills').length;
-      } finally {
-        request.mock.restore();
-      }
-    };
-    assert.equal(await countPolls('new'), 0);
-    const capabilities: unknown = brokers.cluster.node('b').parts.links().findLink('a')?.peer.capabilities;
-    assert.ok(capabilities instanceof Set && capabilities.delete(settledSessionsCapability));
-    assert.equal(await countPolls('old'), 1);
+    const request = mock.method(BrokerPeers.prototype, 'request');
+    try {
+      await connect(brokers, 'a', { clientId: keyOf(brokers, 'b', 'new') });
+      assert.equal(request.mock.calls.filter(({ arguments: [, { kind }] }) => kind === 'wills').length, 0);
+    } finally {
+      request.mock.restore();
+    }
   });
 });
 

@@ -59,8 +59,6 @@ export interface FeatureBridge {
   /** Returns a short message for an error, with secrets redacted. */
   describe(error: unknown): string;
   findWriteError(): string | undefined;
-  /** True if any node runs bridges of a release that does not support `ConnectorState`. */
-  hasEarlierRelease(): boolean;
   /**
    * Stops the bridge, and retains its queue. A device report is only acknowledged once the bridge has stored it. That
    * stays so after the stop, because the bridge is expected to start again, unless `isDeleted` is set.
@@ -89,7 +87,6 @@ export async function runFeatureBridge(host: FeatureHost, plan: FeatureBridgePla
     },
     describe: (error) => file.secrets.describe(error),
     findWriteError: () => bridges.findWriteError(name),
-    hasEarlierRelease: () => bridges.peers.hasEarlierRelease,
     stop: (isDeleted) => (isDeleted ? bridges.remove(name, 'deleted') : bridges.stop(name)),
   };
 }

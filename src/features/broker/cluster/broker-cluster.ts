@@ -5,8 +5,6 @@ import type { Random } from '../../../base/random.ts';
 import { endsInTime } from '../../../base/time/waiting.ts';
 import { Ticker } from '../../../base/time/ticker.ts';
 import { uncertaintyMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.ts';
-import { byHello } from '../../../host/capabilities.ts';
-import { lateRetainCapability, settledSessionsCapability } from '../../../host/member-traits.ts';
 import type { NodeHealth } from '../../../host/node-health.ts';
 import { outageMs } from '../../../host/readiness.ts';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.ts';
@@ -271,12 +269,6 @@ export class BrokerCluster {
     return this.outbox.request([this.slotOf(key)], command);
   }
 
-  /** True if all brokers can read the command `retainLate`. */
-  get canRetainLate(): boolean {
-    const isCapable = byHello(this.#deps.links, lateRetainCapability, 'lacking');
-    return [...this.peers.others.keys()].every((name) => isCapable({ name }));
-  }
-
   /** Returns an id that is unique in the cluster. A slot recognizes this broker's connections by its prefix. */
   nextId(): string {
     this.#idCounter += 1;
@@ -464,7 +456,6 @@ export class BrokerCluster {
     const reply = this.#slots.serve(request, node);
     const { commands } = request;
     if (commands.every(({ command }) => command.kind !== 'open')) return reply;
-    if (!byHello(this.#deps.links, settledSessionsCapability, 'lacking')({ name: node })) return reply;
     const mark = (response: SlotResponse, at: number): SlotResponse => {
       const command = commands[at]?.command;
       if (response.kind !== 'opened' || command?.kind !== 'open') return response;

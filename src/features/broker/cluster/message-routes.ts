@@ -196,7 +196,7 @@ export class MessageRoutes {
     const retainSerial = job && { source: `${job.source} retain`, number: job.number };
     const retained = cluster.request(
       message.topic,
-      job?.acceptedAt !== undefined && cluster.canRetainLate
+      job?.acceptedAt !== undefined
         ? { kind: 'retainLate', message: bytes, job: retainSerial, acceptedAt: job.acceptedAt }
         : { kind: 'retain', message: bytes, job: retainSerial },
     );

@@ -7,7 +7,6 @@ import { outdatedHeader, receivedHeader } from '../../../cluster/access/system-n
 import type { PackedPublishOptions } from '../../../cluster/bus/publish-options.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
 import { perNode } from '../../../host/host-of.ts';
-import { findMembersWithout, outdatedReportsCapability } from '../../../host/member-traits.ts';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 import { ensureDirectory, knowsLabels } from '../../devices/api/follow-labels.ts';
 import { type OutboxEntry, type OutboxResponse, outboxWindow, outdatedLengthMax } from './outbox-messages.ts';
@@ -113,16 +112,11 @@ export class OutboxReceiver {
   }
 
   #publish(entry: OutboxEntry, event: AdmittedEvent): Promise<string | undefined> | undefined {
-    const { sequence, timeMs } = entry;
+    const { sequence, timeMs, outdated } = entry;
     const { clusterParts, environment } = this.#host;
     const transitMs = Math.max(0, environment.clock.now() - entry.hubMs);
     const ageMs = entry.ageMs + transitMs;
     const { topic, value } = event;
-    // A rule of 0.3.0 would copy the mark to later outputs, for which other nodes would then skip commands that are due.
-    const mayMark =
-      entry.outdated !== undefined &&
-      findMembersWithout(clusterParts, outdatedReportsCapability, 'capable').length === 0;
-    const outdated = mayMark ? entry.outdated : undefined;
     const isDelayed = ageMs >= delayedMsMin || outdated !== undefined;
     const options = isDelayed ? withDelay(event.options, environment.clock.wallMs() - ageMs, outdated) : event.options;
     const sinks = durablePublisherOf(this.#host);

@@ -100,7 +100,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const describe = (error: unknown): string => startedBridge?.describe(error) ?? 'the database has failed';
   // That is only safe if the list of pending removals cannot be lost. A node of an earlier release would ignore it
   // after taking over the queue, and merging the queue's replicas after a network partition could drop it.
-  const mayHold = (): boolean => startedBridge?.hasEarlierRelease() === false && !pending.owner.canMerge;
+  const mayHold = (): boolean => startedBridge !== undefined && !pending.owner.canMerge;
   const findKeepMs = (): number => findStoredRetention(host, context).keepMs;
   const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, heldChanges, mayHold, onLoss };
   const bridge = await runFeatureBridge(host, { ...toBridgePlan(context, hooks), connectorState: pending });

@@ -2,10 +2,7 @@
  * The two methods of the rules service that replay the stored readings of devices through a rule. A wire is the typed
  * description of one service method, which callers and the operation share.
  */
-import type { ServiceInstance } from '../../../cluster/rpc/api.ts';
 import { call } from '../../../cluster/rpc/contract.ts';
-import { ClusterError } from '../../../base/errors.ts';
-import { byMethod, findCapable } from '../../../host/capabilities.ts';
 import { defineWire } from '../../../host/operations/wire.ts';
 import { rulesService } from '../cluster/service-name.ts';
 import type { PastRequest, PastResult } from './past-results.ts';
@@ -17,30 +14,12 @@ export const defaultDeadlineMs = 50_000;
 const responseGraceMs = 10_000;
 
 /** Runs a rule over the history, and sends nothing. */
-export const tryPastWire = {
-  ...defineWire(rulesService, 'tryHistory', call<PastRequest, PastResult>()),
-  findSupportingNodes: findCapableNodes,
-};
+export const tryPastWire = defineWire(rulesService, 'tryHistory', call<PastRequest, PastResult>());
 
 /** Runs a rule over the history, and stores the readings that the rule publishes. */
-export const fillWire = {
-  ...defineWire(rulesService, 'fill', call<PastRequest, PastResult>()),
-  findSupportingNodes: findCapableNodes,
-};
+export const fillWire = defineWire(rulesService, 'fill', call<PastRequest, PastResult>());
 
 /** Returns the call options for a run. */
 export function toTimeout({ deadlineMs = defaultDeadlineMs }: Pick<PastRequest, 'deadlineMs'>): { timeoutMs: number } {
   return { timeoutMs: deadlineMs + responseGraceMs };
-}
-
-/** Returns the nodes that have these methods. Throws `incompatible` if there is none, as with earlier releases. */
-async function findCapableNodes(
-  _input: unknown,
-  instances: () => Promise<readonly ServiceInstance[]>,
-): Promise<readonly string[]> {
-  const capable = findCapable(await instances(), byMethod('tryHistory'));
-  if (capable.length > 0) return capable;
-  throw new ClusterError('incompatible', 'no node can run a rule over the history yet: upgrade the nodes first', {
-    ran: false,
-  });
 }

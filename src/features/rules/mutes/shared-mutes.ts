@@ -3,7 +3,6 @@ import { ClusterError, readField } from '../../../base/errors.ts';
 import { toOwnName } from '../../../base/tenant-names.ts';
 import { endsInTime } from '../../../base/time/waiting.ts';
 import { dueNowMs } from '../../../base/time/cautious-time.ts';
-import { byMethod, findMissingCapability } from '../../../host/capabilities.ts';
 import { GossipedMap } from '../../../host/gossiped-map.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { hostOf } from '../../../host/host-of.ts';
@@ -137,12 +136,6 @@ export class SharedMutes {
   async #mute(request: unknown): Promise<MuteChange> {
     const bytes = hostOf(this.#node).environment.secrets.randomBytes(6);
     const mute = readMute(request, Array.from(bytes, (one) => one.toString(16).padStart(2, '0')).join(''), this.#nowMs);
-    const instances = this.#node.rpc.instances(peersContract.name);
-    const outdatedNodes = findMissingCapability(instances, byMethod('tellMutes'));
-    if (outdatedNodes.length > 0) {
-      const why = `${outdatedNodes.join(', ')} would not mute its alarms: update all nodes with rules first`;
-      throw new ClusterError('incompatible', why, { ran: false });
-    }
     this.#map.sweep();
     this.table.checkCapacity(mute);
     if (mute.label !== undefined) await this.#checkLabel(mute.label);

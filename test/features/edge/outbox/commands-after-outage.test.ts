@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
-import { hostOf } from '../../../../src/host/host-of.ts';
-import { outdatedReportsCapability } from '../../../../src/host/member-traits.ts';
 import type { PairOptions } from '../edge-pair.ts';
 import { EdgeSite, leakRule } from '../edge-site.ts';
 
@@ -209,24 +207,6 @@ describe('the commands of a hub after an outage of its edge @slow', () => {
     await site.report('leak/k1', { wet: true });
     await site.mend(60_000);
     assert.deepEqual(commands, ['close k1']);
-  });
-
-  it('are all sent, in order, while the hub has a node of an earlier release', async () => {
-    const site = await startSite(rulesWithEnd['an alarm'] ?? [], { hubNode, edgeNode, others: ['second'] });
-    await site.settle(site.cluster.start('second', { data: 'data', ...hubNode }), 60_000);
-    const commands = collectCommands(site);
-    await site.cut();
-    for (const [name, peer] of [
-      ['hub', 'second'],
-      ['second', 'hub'],
-    ] as const) {
-      const capabilities = hostOf(site.cluster.node(name)).clusterParts.links.findLink(peer)?.peer.capabilities;
-      assert.ok(capabilities instanceof Set);
-      capabilities.delete(outdatedReportsCapability);
-    }
-    for (const isWet of [true, false, true]) await site.report('leak/k1', { wet: isWet }, 20_000);
-    await site.mend(60_000);
-    assert.deepEqual(commands, ['close k1', 'open k1', 'close k1']);
   });
 
   describe('on a slow line', () => {

@@ -5,7 +5,6 @@ import type { HistoryNote } from '../../../../src/features/devices/api/history-n
 import { historyNotesOf } from '../../../../src/features/devices/api/history-notes.ts';
 import type { Alarm, MuteRequest } from '../../../../src/features/rules/api/rule-state.ts';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
-import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
 import { MuteTable } from '../../../../src/features/rules/mutes/mute-table.ts';
 import { mutesContract } from '../../../../src/features/rules/mutes/mutes-contract.ts';
 import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
@@ -129,8 +128,8 @@ describe('a mute', () => {
     assert.deepEqual(await send(1, 'p/1'), ['p raised']);
   });
 
-  it('is rejected without a target or a valid end, or if a node runs an earlier release', async () => {
-    const { cluster, mute } = await start();
+  it('is rejected without a target or a valid end', async () => {
+    const { mute } = await start();
     const wrong: object[] = [
       { forMs: 1 },
       { rule: 'r' },
@@ -146,11 +145,6 @@ describe('a mute', () => {
     for (const request of wrong) {
       await assert.rejects(mute(request), { code: 'invalid-value' }, JSON.stringify(request));
     }
-    const old = await cluster.settle(cluster.start('old'));
-    const { clock } = peersContract.methods;
-    old.rpc.register(defineService(peersContract.name, { version: '1.0.0', methods: { clock } }), { clock: () => 0 });
-    await cluster.pass(2000);
-    await assert.rejects(mute({ rule: 'r', forMs: 1000 }), { code: 'incompatible', message: /old would not mute/ });
   });
 
   it('has limits for each tenant', () => {
