@@ -2,7 +2,7 @@ import { after } from '../../src/base/clock.ts';
 import { readField } from '../../src/base/errors.ts';
 import { bytesToText } from '../../src/base/text.ts';
 import type { TransportMessage } from '../../src/features/devices/api/device.ts';
-import { SimDevice, SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimDevice, SimFleet } from '../../test/testing/scenarios/devices/sim-fleet.ts';
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from '../../src/io/metrics/api.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
 

@@ -1,5 +1,5 @@
 import { after } from '../../src/base/clock.ts';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../test/testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** What a watcher on another node saw after one of three nodes was killed. Times are simulated. */

@@ -8,6 +8,9 @@ import { build, type Plugin } from 'esbuild';
 import { bundleOnce } from '../../scripts/package/bundle-once.ts';
 import { buildDir, compiledPath, packageEntry, rootDir } from './paths.ts';
 
+/** Some benchmarks use the scenarios of the simulator. */
+const roots = ['src', 'bench', 'test/testing'];
+
 /** In a clone the console builds its page when it is first requested. The compiled console takes the page of the package. */
 const pageOfPackage: Plugin = {
   name: 'page of the package',
@@ -29,7 +32,7 @@ const compiledImports: Plugin = {
 
 /** Compiles what changed and removes what has no source any more. Returns how many files it wrote. */
 export async function compile(): Promise<number> {
-  const sources = [...walk(join(rootDir, 'src'), '.ts'), ...walk(join(rootDir, 'bench'), '.ts')];
+  const sources = roots.flatMap((root) => [...walk(join(rootDir, root), '.ts')]);
   const wanted = new Set<string>();
   const stale: string[] = [];
   for (const source of sources) {
@@ -37,7 +40,7 @@ export async function compile(): Promise<number> {
     wanted.add(target);
     if (modifiedMs(target) < modifiedMs(source)) stale.push(source);
   }
-  for (const root of ['src', 'bench']) {
+  for (const root of roots) {
     for (const file of walk(join(buildDir, root), '.js')) if (!wanted.has(file)) rmSync(file);
   }
   const bundler = join(rootDir, 'scripts', 'bundle.ts');

@@ -1,11 +1,6 @@
 /** The process of the node. */
-import {
-  type ClusterNode,
-  createMqttBroker,
-  createNode,
-  type HistoryAggregate,
-  type HistoryQuery,
-} from '../../src/index.ts';
+import { type ClusterNode, createMqttBroker, createNode, type HistoryQuery } from '../../src/index.ts';
+import type { HistoryAggregate } from '../../src/features/history/api.ts';
 import type { Actor, Roles } from '../harness/agent.ts';
 import { type DataSet, listBatches, product, properties } from './readings.ts';
 import type { Question, Row } from './system.ts';

@@ -2,7 +2,7 @@
  * Simulates the shortest suspicion in small clusters. Two or three nodes have too few observers, but must still survive
  * a stall of five seconds.
  */
-import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../test/testing/scenarios/membership/sim-members.ts';
 import type { Extent } from './extent.ts';
 import { quantile, type Teller } from './tell.ts';
 

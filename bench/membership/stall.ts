@@ -1,6 +1,6 @@
 /** Simulates blocked event loops with the production drivers. No healthy node may be removed. */
 import { SeededRandom } from '../../src/base/random.ts';
-import { SimMembers } from '../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../test/testing/scenarios/membership/sim-members.ts';
 import { quantile, type Teller } from './tell.ts';
 import type { Extent } from './extent.ts';
 

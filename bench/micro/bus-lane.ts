@@ -8,7 +8,7 @@ import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
 import { silentLogger } from '../../src/base/logger.ts';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
 import type { LaneCodec } from '../../src/io/codec/api.ts';
-import { MemoryLinks } from '../../src/testing/memory-links.ts';
+import { MemoryLinks } from '../../test/testing/memory-links.ts';
 import { Simulator } from '../../src/testing/simulator.ts';
 import { iotEvent } from '../payload.ts';
 import type { MicroCase } from './case.ts';

@@ -1,5 +1,6 @@
 /** One node with a broker. It sends its state when it listens, and after each message of its parent. */
 import { createMqttBroker, createNode } from '../../src/index.ts';
+import { placementOf } from '../../src/state/placement/feature.ts';
 
 /** What the parent learns. */
 export interface BrokerState {
@@ -16,7 +17,7 @@ const node = createNode({ port: 0, seeds: seed === '' ? [] : [seed], ...(data ==
 await node.start();
 const broker = createMqttBroker(node, { listen: '127.0.0.1:0' });
 await broker.start();
-const placement = await node.parts.placement();
+const placement = await placementOf(node);
 
 function report(): void {
   const { user, system } = process.cpuUsage();

@@ -7,6 +7,7 @@ import type { Actor, Roles } from '../harness/agent.ts';
 import { closedLoop, type LoopResult } from '../harness/closed-loop.ts';
 import { packageEntry } from '../harness/paths.ts';
 import { Samples } from '../harness/samples.ts';
+import { placementOf } from '../../src/state/placement/feature.ts';
 
 const { call, createNode, defineObject, defineService } = (await import(
   pathToFileURL(packageEntry).href
@@ -47,7 +48,7 @@ export const roles: Roles = {
   node: async ({ name, seeds, idleMs }: ObjectNodeOptions): Promise<Actor> => {
     const node = createNode({ name, seeds, host: '127.0.0.1', port: 0 });
     await node.start();
-    const placement = await node.parts.placement();
+    const placement = await placementOf(node);
     const caller = new Caller(node);
     const verbs = {
       define: async () => {

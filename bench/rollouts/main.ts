@@ -1,5 +1,5 @@
 /** `npm run bench -- rollouts [COUNT]`: a rollout on three simulated nodes whose leader is killed twice, with good and with bad firmware. */
-import { runRollout } from '../../src/testing/scenarios/rollouts/rollout-scenario.ts';
+import { runRollout } from '../../test/testing/scenarios/rollouts/rollout-scenario.ts';
 
 const devices = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 10_000);
 const plan = { devices, atOnce: Math.ceil(devices / 20), firstWave: Math.ceil(devices / 100) };

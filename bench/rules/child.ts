@@ -18,6 +18,7 @@ import {
   toActor,
   type Windows,
 } from './work.ts';
+import { placementOf } from '../../src/state/placement/feature.ts';
 
 const { createNode, startRules } = (await import(pathToFileURL(packageEntry).href)) as typeof Package;
 const from = reportTopic('{device}');
@@ -30,7 +31,7 @@ export const roles: Roles = {
     const node = createNode({ name, seeds, host: '127.0.0.1', port: 0 });
     await node.start();
     await runRule(node, { each: 'device', select: 'published == null ? 1.0 : published + 1' });
-    const placement = await node.parts.placement();
+    const placement = await placementOf(node);
     let result: Promise<unknown> | undefined;
     const verbs = {
       info: () => placement.info()[0],
@@ -59,7 +60,7 @@ async function startEngine({ variant, work, windowMs }: EngineOptions, sink: Sin
   } else {
     const aggregate = { temperature: { avg: temperature }, samples: 'count' };
     rules = await runRule(node, { each: 'device', window: `${windowMs.toString()}ms`, aggregate });
-    const placement = await node.parts.placement();
+    const placement = await placementOf(node);
     while (placement.info().some(({ owned, slots }) => owned < slots)) await pause(20);
   }
   return {

@@ -7,8 +7,8 @@ import assert from 'node:assert/strict';
 import { Session } from 'node:inspector/promises';
 import { posix } from 'node:path';
 import { parseArgs } from 'node:util';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { addCount } from '../../src/testing/sim-scenario.ts';
+import { SimMqttClient } from '../../test/testing/scenarios/broker/sim-mqtt-client.ts';
+import { addCount } from '../../test/testing/sim-scenario.ts';
 import { findLargestShare, type NodeCounts, report, SimPlant, subtractCounts } from './sim-plant.ts';
 
 /** Numbers of calls, by the file and name of the function. */

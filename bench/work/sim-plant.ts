@@ -1,7 +1,7 @@
 import { createBrokerDevices } from '../../src/features/broker/devices/broker-devices.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../../test/testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../test/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../test/testing/scenarios/devices/sim-fleet.ts';
 import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 
 /** One count for each node. An event is a callback of the event loop, such as a timer, a read or a finished write. */

@@ -3,7 +3,8 @@ import { fileURLToPath } from 'node:url';
 import { clusterAlarms, ClusterError, createConsole, createNode, startRules } from 'scalebus';
 import { dataOf, label, type Rates, rateService, report, serveRate, stopOnSignal, type View } from './process.ts';
 
-const node = createNode({ name: 'observer', label, ...dataOf('observer') });
+const storage = dataOf('observer');
+const node = createNode({ name: 'observer', label, ...storage });
 await node.start();
 serveRate(node, '/answer/**');
 await startRules(node, [fileURLToPath(new URL('rules/boiler.yaml', import.meta.url))]);
@@ -40,7 +41,7 @@ setInterval(() => void reportView(), 500).unref();
 stopOnSignal(node);
 
 // The dry runs of rules and the page of a device read this stream.
-if (node.parts.storage !== undefined) {
+if (storage.data !== undefined) {
   await node.streams.define('reports', {
     topics: ['/device/*/*/message/property/report'],
     retention: { bytes: '50MB' },

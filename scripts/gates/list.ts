@@ -205,7 +205,7 @@ function listSeedGates(): Gate[] {
 function seeds(name: string, words: string): Gate {
   // As one file, the simulator starts at once, and calls between its modules are cheaper.
   const file = `node_modules/.cache/scalebus-seeds-${name}.mjs`;
-  const bundle = `npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --log-level=error --outfile=${file}`;
+  const bundle = `npx esbuild test/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --log-level=error --outfile=${file}`;
   const command = `${bundle} && ${['node', ...simulationFlags].join(' --')} ${file} ${words}`;
   return { name: `seeds/${name}`, command, needs: 'spare time', limitSeconds: 2 * hourSeconds };
 }

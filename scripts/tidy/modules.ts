@@ -81,7 +81,6 @@ export const permits: readonly Permit[] = [
   { name: /^cborg$/, files: /^features\/devices\/formats\/cbor\.ts$/ },
   { name: /^serialport$/, files: /^io\/transport\/serial-lines\.ts$/, dynamic: true },
   // Simulated MQTT clients do not share their packet code with the broker.
-  { name: /^mqtt-packet$/, files: /^testing\/scenarios\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
   { name: /^(jose|openid-client)$/, files: /^console\/access\/oidc-provider\.ts$/ },
   { name: /^(mysql2(\/promise)?|pg)$/, files: /^(io|features\/bridges\/connectors)\/sql\//, dynamic: true },
@@ -112,7 +111,7 @@ export const realTime: readonly RegExp[] = [
   /^src\/(base\/date-text|io\/metrics\/process-usage|cluster\/rpc\/interceptors\/(cache|limit)-calls)\.ts$/,
   /^src\/features\/(devices\/products\/load-protocol|rules\/dry-run\/dry-run-clock)\.ts$/,
   /^src\/host\/operations-service\/machine-checks\.ts$/,
-  /^src\/testing\/(sim-cli|real-[\w-]+)\.ts$/,
+  /^src\/testing\/real-[\w-]+\.ts$/,
 ];
 
 /**

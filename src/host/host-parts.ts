@@ -12,11 +12,12 @@ import type { Metrics } from '../io/metrics/api.ts';
 import type { NodeStorage } from '../io/storage/api.ts';
 
 /**
- * The facilities that a node provides to every feature and module. Applications see them as `node.parts`, so this type
- * and the types reachable from it are public API, and must not change incompatibly.
+ * What a node provides to code that runs on it, as `node.parts`: its clock, logger, metrics, connections for devices
+ * and a stop hook.
  */
 export interface HostParts {
   readonly clock: Clock;
+  /** @internal */
   readonly random: Random;
   /** `warn` and `error` reach a person even when the program gave no logger. */
   readonly logger: Logger;
@@ -24,17 +25,15 @@ export interface HostParts {
   readonly metrics: Metrics;
   /** Connections without TLS, because devices have their own listeners. */
   readonly deviceConnections: Connections;
-  /** UDP sockets for devices. */
+  /** @internal UDP sockets for devices. */
   readonly deviceDatagrams: Datagrams;
-  /** Limits the total size of the send buffers of all clients. */
+  /** @internal Limits the total size of the send buffers of all clients. */
   readonly unread?: UnreadBytes | undefined;
-  /** The accounts of this node, for modules that admit clients other than members. */
+  /** @internal The accounts of this node, for modules that admit clients other than members. */
   readonly access: Access;
-  /** Persistent storage. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */
+  /** @internal Persistent storage. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */
   readonly storage: NodeStorage | undefined;
-  /**
-   * The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved.
-   */
+  /** @internal The links to other nodes. Throws `not-started` before `start()` has resolved. */
   links(): Links<ReleasableView>;
   /**
    * Registers a module that must stop with the node. `stop` runs after the handlers have ended, or before that with the

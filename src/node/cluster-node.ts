@@ -11,7 +11,6 @@ import type { Streams } from '../state/streams/api.ts';
 import type { Resources } from '../state/resources/api.ts';
 import type { ClusterConfig } from '../state/resources/node-resources.ts';
 import type { CoreNode } from './core-node.ts';
-import type { NodeParts } from '../state/placement/feature.ts';
 
 /**
  * A node of the cluster in this process. Before `start()` has resolved, only `name`, `state`, `parts`, `startup`,
@@ -50,6 +49,4 @@ export interface ClusterNode extends CoreNode {
   readonly history: History;
   /** The updates of firmware that documents of the kind `rollout` have started. */
   readonly rollouts: Rollouts;
-  /** The facilities for modules on this node: clock, logger, metrics, connections, and a stop hook. */
-  readonly parts: NodeParts;
 }

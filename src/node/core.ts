@@ -7,30 +7,19 @@ export { createCoreNode as createNode } from './create-core-node.ts';
 export type { CoreNode } from './core-node.ts';
 export type { CoreNodeOptions, TlsOptions } from './options/core-options.ts';
 
-export type { BusLinkInfo } from '../cluster/bus/link-info.ts';
 export type { BusObservable } from '../cluster/bus/observe.ts';
-export type { AccessRequest, BusHooks, Draft } from '../cluster/bus/hooks.ts';
+export type { BusHooks } from '../cluster/bus/hooks.ts';
 export { decodeWith } from '../cluster/bus/schema.ts';
 export type {
-  BusRequestManyOptions,
   BusRequestOptions,
   BusRespondContext,
   BusRespondHandler,
   EventBus,
-  RefusedEvents,
-  SubscriptionInfo,
   Undelivered,
-  UnknownDelivery,
-  UnsentEvents,
 } from '../cluster/bus/event-bus.ts';
 export type { Explanation } from '../cluster/bus/explain.ts';
 export type { EventSource, PublishFromOptions, PublishFromReport } from '../cluster/bus/publish-from.ts';
-export type {
-  RsocketAccount,
-  RsocketAccountAuthenticator,
-  RsocketAuthenticator,
-  RsocketClient,
-} from '../cluster/link/link-options.ts';
+export type { RsocketAccountAuthenticator, RsocketAuthenticator, RsocketClient } from '../cluster/link/link-options.ts';
 export {
   call,
   channel,
@@ -47,23 +36,8 @@ export { type DefinedError, defineError, type ErrorDefinition } from '../cluster
 export { plainData, type PlainDataSchema } from '../cluster/rpc/plain-data.ts';
 export type { PlainData } from '../io/codec/plain-data-type.ts';
 export { type ClassOptions, registerClass } from '../io/codec/register-class.ts';
-export type {
-  ClientOptions,
-  IncompatibleInstance,
-  RpcInvokeOptions,
-  RpcManager,
-  ServiceRegistration,
-  WaitOptions,
-} from '../cluster/rpc/rpc-manager.ts';
-export type {
-  ContextOptions,
-  Contexts,
-  HandlerContext,
-  HandlerKind,
-  Middleware,
-  RequestContext,
-} from '../cluster/rpc/context-types.ts';
-export type { RpcOptions } from '../cluster/rpc/rpc-options.ts';
+export type { ClientOptions, RpcManager, ServiceRegistration } from '../cluster/rpc/rpc-manager.ts';
+export type { HandlerContext, Middleware, RequestContext } from '../cluster/rpc/context-types.ts';
 export type {
   CallAllResult,
   CallContext,
@@ -74,14 +48,13 @@ export type {
   RegisterOptions,
   RpcStream,
   Select,
-  SelectCandidate,
   ServerInterceptor,
   ServiceClient,
   ServiceHandlers,
   StreamOptions,
 } from '../cluster/rpc/service-types.ts';
-export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from '../cluster/rpc/sources.ts';
-export type { CreditRequest, CreditSource } from '../cluster/rpc/credit-source.ts';
+export { fromCredit, type LossySource, withOverflow } from '../cluster/rpc/sources.ts';
+export type { CreditSource } from '../cluster/rpc/credit-source.ts';
 export { type CallTracing, traceCalls } from '../cluster/rpc/trace-calls.ts';
 export { cacheCalls, type CacheCallsOptions, type CallCache } from '../cluster/rpc/interceptors/cache-calls.ts';
 export { fallbackCalls, type FallbackCallsOptions } from '../cluster/rpc/interceptors/fallback-calls.ts';
@@ -89,71 +62,35 @@ export { limitCalls, type LimitCallsOptions } from '../cluster/rpc/interceptors/
 export { notExecuted } from '../cluster/rpc/not-executed.ts';
 export { ClusterError, type ErrorCode, mayHaveRun } from '../base/errors.ts';
 export type { GivenLogger as Logger, LogFields, LogLevel } from '../base/logger.ts';
-export { segmentToText, topicSegment } from '../base/topic.ts';
+export { topicSegment } from '../base/topic.ts';
 export { packageVersion } from '../base/version.ts';
-export type { NodeBusOptions } from '../cluster/bus/options.ts';
 export type { NodeState } from '../host/host-node.ts';
 export { createLocalBus, type LocalBusOptions } from '../cluster/bus/create-local-bus.ts';
 export type { KeyRing } from './key-ring.ts';
 export type { MembersEvent } from '../cluster/membership/members-stream.ts';
 export { type DefinedEvent, defineEvent, type EventDefinition } from '../cluster/bus/define-event.ts';
 export { JsonLogger, type JsonLoggerOptions } from '../io/nodejs/json-logger.ts';
-export type { StaticNode } from '../cluster/membership/static-membership.ts';
-export type { Account, Accounts, PasswordAccount, Role, Roles } from '../cluster/access/options.ts';
-export { defaultPort, lan, local, type Profile, wan } from '../cluster/membership/node-profiles.ts';
+export type { Account, Accounts, Role } from '../cluster/access/options.ts';
+export { lan, local, type Profile, wan } from '../cluster/membership/node-profiles.ts';
 export type {
-  BusApi,
   BusEvent,
   BusFault,
-  BusFaultKind,
   BusSubscription,
-  ConfirmLevel,
   ConfirmOptions,
   ConfirmReport,
   EventHandler,
   Gap,
-  GroupStrategy,
-  OnlyValues,
-  OverflowPolicy,
   PublishOptions,
   Receipt,
-  RequestManyOptions,
-  RequestOptions,
-  RespondContext,
-  RespondHandler,
   SubscribeOptions,
-  SubscriptionStats,
-  SubscriptionTiming,
 } from '../cluster/bus/api.ts';
-export type {
-  ClusterWatch,
-  Gossip,
-  GossipMessage,
-  Member,
-  MemberEvent,
-  MembershipHealth,
-  MemberStatus,
-  PartitionState,
-} from '../cluster/membership/api.ts';
-export type { ProcessFacts } from '../base/process-info.ts';
-export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from '../cluster/rpc/api.ts';
-export type { Unlisten } from '../base/listeners.ts';
+export type { GossipMessage, Member, MemberEvent, PartitionState } from '../cluster/membership/api.ts';
+export type { InstanceEvent, MethodKind, ServiceInstance } from '../cluster/rpc/api.ts';
 export type { CancelToken } from '../base/cancel.ts';
-export type { ExplainedGroup, ExplainedNode, ExplainedSubscription } from '../cluster/bus/explain.ts';
-export type { BreakerOptions } from '../cluster/rpc/machine/breaker.ts';
-export type { RetryOptions } from '../cluster/rpc/machine/retry-policy.ts';
-export type { MethodKind } from '../cluster/rpc/api.ts';
-export type { NodeId } from '../base/ids.ts';
 export type { Address } from '../base/address.ts';
-export type { CancelTimer, Clock, MonotonicMs, WallMs } from '../base/clock.ts';
-export type { Random } from '../base/random.ts';
+export type { Clock } from '../base/clock.ts';
 export { ProcessMetrics } from '../io/metrics/process-metrics.ts';
 export type { Codec } from '../io/codec/api.ts';
-export type { Link, Links } from '../cluster/link/api.ts';
-export type { Membership } from '../cluster/membership/api.ts';
 export type { Counter, Gauge, Histogram, Metrics } from '../io/metrics/api.ts';
-export type { Cipher, Secrets } from '../base/secrets.ts';
-export type { TelemetryOptions } from './telemetry/telemetry-options.ts';
 export type { MetricLabels } from '../io/metrics/api.ts';
-export type { Startup, StartupPart } from '../host/startup.ts';
 export { type Readiness, readinessOf } from '../host/readiness.ts';

@@ -9,7 +9,6 @@ import { shared } from '../features/shared/feature.ts';
 import type { NodeEnvironment } from '../host/environment.ts';
 import type { FeatureRef } from '../host/feature.ts';
 import { createWebSocketDetector } from '../io/transport/websocket-detector.ts';
-import { partsOf } from '../state/placement/feature.ts';
 import { registry } from '../state/registry/feature.ts';
 import { resources } from '../state/resources/feature.ts';
 import { toProgramStreams } from '../state/streams/context-streams.ts';
@@ -62,10 +61,6 @@ class AssembledNode extends AssembledCore<ResolvedNodeOptions> implements Cluste
     this.rollouts = host.api(rollouts);
     this.resources = host.api(resources);
     this.config = host.api(resources);
-  }
-
-  override get parts(): ClusterNode['parts'] {
-    return { ...partsOf(this.#host), ...this.#host.programParts };
   }
 
   get streams(): ClusterNode['streams'] {

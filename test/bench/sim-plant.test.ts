@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { findLargestShare, report, SimPlant, subtractCounts } from '../../bench/work/sim-plant.ts';
-import type { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimMqttClient } from '../testing/scenarios/broker/sim-mqtt-client.ts';
 
 describe('six nodes with a history of six partitions', () => {
   it('share the work of connects and reports, and send an offline event to one partition @slow', async () => {

@@ -1,5 +1,5 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet';
-import { type SimClientOptions, SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { type SimClientOptions, SimMqttClient } from '../testing/scenarios/broker/sim-mqtt-client.ts';
 import type { Site } from './site.ts';
 
 export interface DeviceOptions extends SimClientOptions {

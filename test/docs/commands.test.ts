@@ -16,7 +16,7 @@ import { resolveNodeConfig } from '../../src/cli/node-config.ts';
 import { addCommands, loadCommands } from '../../src/cli/add-commands.ts';
 import { buildCommands } from '../../src/cli/commands.ts';
 import { errorText, readField } from '../../src/base/errors.ts';
-import { simScenarios } from '../../src/testing/sim-scenarios.ts';
+import { simScenarios } from '../testing/sim-scenarios.ts';
 import { KeptTerminal } from '../cli/cli-fixture.ts';
 import { findAllBlocks, findDocuments, readNamedBlock } from './snippets.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../testing/scenarios/broker/sim-mqtt-client.ts';
 import { defineObject } from '../../src/features/objects/define-object.ts';
 import { hostOf } from '../../src/host/host-of.ts';
 import { LogStateStore } from '../../src/io/storage/state/log-state-store.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { TokenList } from '../../src/node/logins/token-list.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
 import { loadDevices } from '../../src/features/devices/api/directory.ts';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
-import { SimRules, yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimFleet } from '../testing/scenarios/devices/sim-fleet.ts';
+import { SimRules, yamlToRules } from '../testing/scenarios/rules/sim-rules.ts';
 import type { NodeOptions } from '../../src/node/options/node-options.ts';
 import { tokensPath } from '../../src/state/resources/api/tokens-path.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';

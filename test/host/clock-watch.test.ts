@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { cautiousMs } from '../../src/base/time/cautious-time.ts';
 import { probationMs } from '../../src/base/time/clock-check.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
 import { operationsContract } from '../../src/host/operations-service/operations-contract.ts';
 import { healthOf } from '../../src/host/node-health.ts';
 import { createNode } from '../../src/index.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { type LogFields, silentLogger } from '../../src/base/logger.ts';
 import { bytesToText } from '../../src/base/text.ts';
 import { call, defineService } from '../../src/cluster/rpc/contract.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
 import { invokeOnNode } from '../../src/host/operations-service/operations-contract.ts';
 import { healthOf, type HealthCheck, healthChecks } from '../../src/host/node-health.ts';
 import { GrowingBacklogs } from '../../src/host/growing-backlogs.ts';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { runSimHistory } from '../../src/testing/scenarios/history/sim-history.ts';
+import { runSimHistory } from '../testing/scenarios/history/sim-history.ts';
 import { Lags, lagsOf } from '../../src/host/lags.ts';
 import type { Metrics } from '../../src/io/metrics/api.ts';
 import { noMetrics } from '../../src/io/metrics/no-metrics.ts';

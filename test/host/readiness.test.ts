@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after } from '../../src/base/clock.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../testing/scenarios/broker/sim-mqtt-client.ts';
 import { healthOf } from '../../src/host/node-health.ts';
 import { readinessOf } from '../../src/host/readiness.ts';
 import { healthyDisk } from '../../src/testing/sim-disk.ts';

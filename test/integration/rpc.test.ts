@@ -1,8 +1,8 @@
 /** Calls between whole nodes over TCP: our engine at both ends, and rsocket-js 0.0.27 at one of them. */
 import { createNodeEnvironment, createOptionSources } from '../../src/node/node-environment.ts';
 import { type EngineName, resolveNodeOptions } from '../../src/node/options/node-options.ts';
-import { checkRpc } from '../../src/testing/conformance/rpc.ts';
-import type { RpcFixture } from '../../src/testing/conformance/rpc-fixture.ts';
+import { checkRpc } from '../testing/conformance/rpc.ts';
+import type { RpcFixture } from '../testing/conformance/rpc-fixture.ts';
 import { startWholePair, type WholeNode } from '../cluster/rpc/whole-pair.ts';
 import { realWaiter } from './link/link-waiter.ts';
 import { drawLabel } from './process-fixture.ts';

@@ -12,8 +12,8 @@ import { UdpDatagrams } from '../../src/io/transport/udp-datagrams.ts';
 import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
 import type { Connection, ConnectionEnd, Connections } from '../../src/io/transport/connections.ts';
-import { checkConnections } from '../../src/testing/conformance/connections.ts';
-import { checkDatagrams } from '../../src/testing/conformance/datagrams.ts';
+import { checkConnections } from '../testing/conformance/connections.ts';
+import { checkDatagrams } from '../testing/conformance/datagrams.ts';
 import { Opened, realWaiter, tlsFile } from './transport-fixture.ts';
 
 const clock = new NodeClock();

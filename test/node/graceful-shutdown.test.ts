@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { must } from '../../src/base/assert.ts';
 import { sleep } from '../../src/base/time/waiting.ts';
-import { SimTarget } from '../../src/testing/scenarios/bridges/sim-target.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimTarget } from '../testing/scenarios/bridges/sim-target.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../testing/scenarios/devices/sim-fleet.ts';
 import { nodeRunners, startRunner } from '../../src/features/rules/cluster/node-runners.ts';
-import { yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../testing/scenarios/rules/sim-rules.ts';
 import { hostOf } from '../../src/host/host-of.ts';
 import { type ClusterNode, defineObject } from '../../src/index.ts';
 import { registry as registryFeature } from '../../src/state/registry/feature.ts';

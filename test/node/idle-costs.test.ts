@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../testing/scenarios/broker/sim-mqtt-client.ts';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
 import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 

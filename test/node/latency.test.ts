@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../src/cluster/rpc/contract.ts';
-import { MemoryRpc } from '../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../testing/scenarios/rpc/memory-rpc.ts';
 import { after, type Clock } from '../../src/base/clock.ts';
 import { sleep } from '../../src/base/time/waiting.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
 import { Simulator } from '../../src/testing/simulator.ts';

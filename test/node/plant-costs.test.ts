@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { every } from '../../src/base/time/every.ts';
-import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../testing/scenarios/devices/sim-fleet.ts';
 import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.ts';
 import type { NodeOptions } from '../../src/node/options/node-options.ts';
 import { beatMs } from '../../src/state/sinks/beat.ts';

@@ -3,7 +3,7 @@ import { singleAttempt } from '../../src/cluster/rpc/machine/retry-policy.ts';
 import { notExecuted } from '../../src/cluster/rpc/not-executed.ts';
 import { must } from '../../src/base/assert.ts';
 import { ClusterError, type ErrorCode } from '../../src/base/errors.ts';
-import { type Arrival, SimTarget } from '../../src/testing/scenarios/bridges/sim-target.ts';
+import { type Arrival, SimTarget } from '../testing/scenarios/bridges/sim-target.ts';
 import type { NodeOptions } from '../../src/node/options/node-options.ts';
 import { durablePublisherOf } from '../../src/state/sinks/api/durable-publisher-of.ts';
 import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';

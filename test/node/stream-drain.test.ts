@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { sleep } from '../../src/base/time/waiting.ts';
 import { channel, type ClusterNode, defineService, stream } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { placementOf } from '../../src/state/placement/feature.ts';
 
 interface Plan {
   readonly count: number;
@@ -103,7 +104,7 @@ describe('draining the streaming calls of a stopping node', () => {
     await start({ drain: '30s' });
     const order = { state: {}, methods: { read: () => 1 } };
     await cluster.settle(Promise.all([caller, server].map((node) => node.objects.define('order', order))));
-    const placement = await server.parts.placement();
+    const placement = await placementOf(server);
     const owned = (): number => placement.info()[0]?.owned ?? 0;
     await cluster.pass(5000);
     assert.notEqual(owned(), 0);

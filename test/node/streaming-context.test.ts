@@ -2,15 +2,8 @@ import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { defer, firstValueFrom, from, of } from 'rxjs';
-import {
-  call,
-  channel,
-  type ClusterNode,
-  type ContextOptions,
-  defineService,
-  type NodeOptions,
-  stream,
-} from '../../src/index.ts';
+import { call, channel, type ClusterNode, defineService, type NodeOptions, stream } from '../../src/index.ts';
+import type { ContextOptions } from '../../src/cluster/rpc/context-types.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 /** What a handler has inherited. The time is in whole seconds, so that the delay of a link does not show. */

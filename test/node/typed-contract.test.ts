@@ -19,13 +19,13 @@ import {
   type MethodOptions,
   type NoMethods,
   type ObjectDefinition,
-  type ObjectSchedule,
   oneWay,
   type ServiceClient,
   type ServiceHandlers,
   stream,
-  type StreamGap,
 } from '../../src/index.ts';
+import type { ObjectSchedule } from '../../src/features/objects/api.ts';
+import type { StreamGap } from '../../src/state/streams/api.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
 
 const input = z.object({ id: z.string().transform(Number), limit: z.number().default(10) });

@@ -10,7 +10,7 @@ import { startMosquitto, untilListening } from '../../bench/harness/mosquitto.ts
 import { freePort } from '../../bench/harness/ports.ts';
 import { createProgram } from '../../src/cli/commands.ts';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.ts';
-import { addsUp } from '../../src/testing/scenarios/bridges/bridge-checker.ts';
+import { addsUp } from '../testing/scenarios/bridges/bridge-checker.ts';
 import { KeptTerminal } from '../cli/cli-fixture.ts';
 import { lineToPattern } from '../docs/run-snippets.ts';
 import { readNamedBlock } from '../docs/snippets.ts';

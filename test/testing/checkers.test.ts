@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { posix, sep } from 'node:path';
-import { simScenarios } from '../../src/testing/sim-scenarios.ts';
+import { simScenarios } from './sim-scenarios.ts';
 
 /** A checker that refuses nothing lets every seed pass, so each one must show that it can fail. */
 describe('the checkers of the simulator', () => {
-  const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
-    .map((path) => `src/${path.replaceAll(sep, '/')}`)
-    .filter((path) => /^src\/testing\/.+\.ts$/.test(path));
+  const files = readdirSync('test/testing/scenarios', { recursive: true, encoding: 'utf8' })
+    .map((path) => `test/testing/scenarios/${path.replaceAll(sep, '/')}`)
+    .filter((path) => /(?<!\.test)\.ts$/.test(path));
   const checkers = files.filter((path) => path.endsWith('-checker.ts'));
 
   it('are used by every scenario, directly or through a file beside it', () => {
@@ -22,7 +22,7 @@ describe('the checkers of the simulator', () => {
   });
 
   for (const checker of checkers) {
-    const test = checker.replace('src/', 'test/').replace(/\.ts$/, '.test.ts');
+    const test = checker.replace(/\.ts$/, '.test.ts');
     it(`have a test that gives ${posix.basename(checker)} valid and invalid histories`, () => {
       assert.ok(existsSync(test), `${test} is missing`);
       assert.ok(importsOf(test).includes(checker), `${test} does not import its checker`);

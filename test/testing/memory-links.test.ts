@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../src/base/text.ts';
 import { emptyBytes } from '../../src/base/bytes.ts';
 import type { IncomingStream, Link, Stream, StreamRequest, StreamSink } from '../../src/cluster/link/api.ts';
-import { MemoryLinks, type MemoryNode } from '../../src/testing/memory-links.ts';
+import { MemoryLinks, type MemoryNode } from './memory-links.ts';
 import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('the in-memory link hub', () => {

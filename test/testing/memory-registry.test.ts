@@ -1,4 +1,5 @@
-import { checkRegistry, MemoryRegistry, Simulator } from '../../src/testing/index.ts';
+import { checkRegistry, MemoryRegistry } from '../../src/testing/index.ts';
+import { Simulator } from '../../src/testing/simulator.ts';
 
 checkRegistry({ describe, it }, 'testing/registry/memory-registry', () => {
   const simulator = new Simulator({ seed: 1 });

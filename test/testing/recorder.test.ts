@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { recordEffects } from '../../src/testing/recorder.ts';
+import { recordEffects } from './recorder.ts';
 
 interface Effects {
   send(to: string, bytes: Uint8Array): void;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { simScenarios } from '../../src/testing/sim-scenarios.ts';
+import { simScenarios } from './sim-scenarios.ts';
 
 function listScenarios(part: string): readonly string[] {
-  const words = ['src/testing/sim-cli.ts', '--seeds', '0', '--part', part];
+  const words = ['test/testing/sim-cli.ts', '--seeds', '0', '--part', part];
   return execFileSync(process.execPath, words, { encoding: 'utf8' }).match(/^[\w-]+(?=: 0 seeds)/gm) ?? [];
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { DatagramSocket } from '../../src/io/transport/datagrams.ts';
-import { checkConnections } from '../../src/testing/conformance/connections.ts';
-import { checkDatagrams } from '../../src/testing/conformance/datagrams.ts';
+import { checkConnections } from './conformance/connections.ts';
+import { checkDatagrams } from './conformance/datagrams.ts';
 import { simulatedWaiter } from '../../src/testing/conformance/suite.ts';
 import type { EdgeFaults } from '../../src/testing/sim-network-faults.ts';
 import { SimNetwork } from '../../src/testing/sim-network.ts';

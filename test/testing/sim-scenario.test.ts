@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { invariant } from '../../src/base/assert.ts';
-import { chooseSeeds, toOutcome, trySeed } from '../../src/testing/sim-scenario.ts';
+import { chooseSeeds, toOutcome, trySeed } from './sim-scenario.ts';
 import { Simulator } from '../../src/testing/simulator.ts';
 
 describe('the outcome of a seed', () => {

@@ -3,7 +3,6 @@ import { replicationFactorOf } from '../../host/replication-factor.ts';
 import { defineFeature, type Feature } from '../../host/feature.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { hostOf } from '../../host/host-of.ts';
-import type { HostParts } from '../../host/host-parts.ts';
 import { registry } from '../registry/feature.ts';
 import { sinks } from '../sinks/feature.ts';
 import type { Placement } from './api.ts';
@@ -32,24 +31,7 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
   },
 });
 
-/**
- * The parts of a node that are available to a module built on it, such as a gateway, a rule runner or a module of the
- * program.
- */
-export interface NodeParts extends HostParts {
-  /**
-   * Returns placement, which assigns each key an owner node and replicates it to another node. This node takes part
-   * from the first call on. Rejects with `not-started` before `start()` has resolved.
-   */
-  placement(): Promise<Placement>;
-}
-
-/** The parts of a node as programs get them. */
-export function partsOf(node: HostNode): NodeParts {
-  return { ...node.parts, placement: () => placementOf(node) };
-}
-
-/** Implements `NodeParts.placement`. */
+/** Returns placement, in which this node takes part from the first call on. Rejects with `not-started` during the start. */
 export async function placementOf(node: HostNode): Promise<Placement> {
   if (node.state === 'starting') {
     throw new ClusterError('not-started', `node ${node.name} is starting; await start() first`);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.ts';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { loadDevices } from '../../../src/features/devices/api/directory.ts';
 import type { ClusterNode } from '../../../src/node/cluster-node.ts';
 import { allRights, key, TenantSite } from './tenant-site.ts';

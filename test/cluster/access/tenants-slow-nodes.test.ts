@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { busRootOf } from '../../../src/base/tenant-names.ts';
-import { partsOf } from '../../../src/state/placement/feature.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 import { NodePlacement } from '../../../src/state/placement/node-placement.ts';
 import { ResourceRunner } from '../../../src/state/resources/resource-runner.ts';
 import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
@@ -51,7 +51,7 @@ describe('rules that one node stops much later than the others @slow', () => {
   });
 
   async function listRoles(): Promise<readonly string[]> {
-    const placements = await site.loading(Promise.all(names.map((name) => partsOf(site.plant.node(name)).placement())));
+    const placements = await site.loading(Promise.all(names.map((name) => placementOf(site.plant.node(name)))));
     return placements.flatMap((one) => one.info().flatMap(({ role }) => (role.includes('acme') ? role : [])));
   }
 
@@ -72,7 +72,7 @@ describe('rules that one node stops much later than the others @slow', () => {
   });
 
   it('do not block the removal of their tenant, even if a replica missed their deletion', async () => {
-    const placement = await site.loading(partsOf(site.plant.node('b')).placement());
+    const placement = await site.loading(placementOf(site.plant.node('b')));
     assert.ok(placement instanceof NodePlacement);
     assert.ok(placement.holdReplicas({ name: 'rule/tenant--acme.earlier', slots: 64, strict: true }));
     await site.read('root', 'tenants/remove', { name: 'acme', yes: true });

@@ -8,7 +8,7 @@ import { type Logger, silentLogger } from '../../../src/base/logger.ts';
 import type { LaneCodec } from '../../../src/io/codec/api.ts';
 import type { Metrics } from '../../../src/io/metrics/api.ts';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.ts';
-import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../../src/testing/memory-links.ts';
+import { MemoryLinks, type MemoryLinksOptions, type MemoryNode } from '../../testing/memory-links.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
 /** How its nodes are made. */

@@ -1,7 +1,7 @@
 import { addressToText } from '../../../src/base/address.ts';
-import { checkLinks } from '../../../src/testing/conformance/links.ts';
+import { checkLinks } from '../../testing/conformance/links.ts';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
-import { MemoryLinks } from '../../../src/testing/memory-links.ts';
+import { MemoryLinks } from '../../testing/memory-links.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 import { introduce, LinkWorld } from './link-world.ts';
 

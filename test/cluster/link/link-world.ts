@@ -12,7 +12,7 @@ import { LinkManager } from '../../../src/cluster/link/link-manager.ts';
 import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.ts';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
 import { UnreadBytes } from '../../../src/io/transport/unread-bytes.ts';
-import { MemoryMembership, memoryMember } from '../../../src/testing/memory-membership.ts';
+import { MemoryMembership, memoryMember } from '../../testing/memory-membership.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 import { CountedMetrics } from '../../testing/counted-metrics.ts';
 import { GuessLimit } from '../../../src/cluster/access/guess-limit.ts';

@@ -5,7 +5,7 @@ import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.ts
 import type { Link } from '../../../src/cluster/link/api.ts';
 import { relayCapability } from '../../../src/cluster/link/relay.ts';
 import { StreamConnection, windowItems } from '../../../src/cluster/link/stream-connection.ts';
-import { patternedBytes, RecordingSink, createRequest } from '../../../src/testing/conformance/link-pair.ts';
+import { patternedBytes, RecordingSink, createRequest } from '../../testing/conformance/link-pair.ts';
 import { introduce, type LinkNode, LinkWorld } from './link-world.ts';
 
 const relaying = { capabilities: [relayCapability] };

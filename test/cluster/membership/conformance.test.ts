@@ -2,7 +2,7 @@ import { after } from '../../../src/base/clock.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { StaticMembership } from '../../../src/cluster/membership/static-membership.ts';
 import { SwimMembership } from '../../../src/cluster/membership/swim-membership.ts';
-import { checkMembership } from '../../../src/testing/conformance/membership.ts';
+import { checkMembership } from '../../testing/conformance/membership.ts';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
 import { SimNetwork } from '../../../src/testing/sim-network.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 const [key, other] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { spreadBytesMax } from '../../../src/base/limits.ts';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 describe('user gossip', function suite() {
   // Simulated time is cheap; a busy computer takes longer for it.

@@ -5,7 +5,7 @@ import type { MemberGeneration } from '../../../src/cluster/membership/machine/c
 import type { SwimMessage } from '../../../src/cluster/membership/machine/messages.ts';
 import { PacketWriter } from '../../../src/cluster/membership/machine/packet.ts';
 import type { DatagramSocket } from '../../../src/io/transport/datagrams.ts';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 describe('a SWIM cluster stays stable', () => {
   it('when three hundred nodes join within a second @slow', async function storm() {

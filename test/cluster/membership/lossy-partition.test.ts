@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { lanSwim } from '../../../src/cluster/membership/machine/swim-profiles.ts';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 describe('a partition of a network with 20 % loss and 200 ms of delay @slow', function lossyPartition() {
   this.timeout(240_000);

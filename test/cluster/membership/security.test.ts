@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 const key = new Uint8Array(32).fill(7);
 const other = new Uint8Array(32).fill(8);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 describe('a stalled member', () => {
   for (const count of [2, 3, 5, 16]) {

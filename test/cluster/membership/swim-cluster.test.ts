@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { localMembership } from '../../../src/cluster/membership/membership-options.ts';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 describe('a simulated SWIM cluster', function cluster() {
   // Simulated time is cheap; a busy computer takes longer for it.

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
 import type { LogFields } from '../../../src/base/logger.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { SimMembers } from '../../../src/testing/scenarios/membership/sim-members.ts';
+import { SimMembers } from '../../testing/scenarios/membership/sim-members.ts';
 
 describe('user input to the membership', function userCode() {
   this.timeout(120_000);

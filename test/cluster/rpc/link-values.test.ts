@@ -7,7 +7,7 @@ import { PayloadView } from '../../../src/base/payload-view.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { LaneCodec } from '../../../src/io/codec/api.ts';
 import { type Link, type StreamRequest, type StreamSink, streamErrorCodes } from '../../../src/cluster/link/api.ts';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
 interface Reading {

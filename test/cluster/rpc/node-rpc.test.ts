@@ -9,7 +9,7 @@ import { must } from '../../../src/base/assert.ts';
 import { ClusterError } from '../../../src/base/errors.ts';
 import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
 import { bytesToText, textToBytes } from '../../../src/base/text.ts';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
 const thermostat = defineService('thermostat', {

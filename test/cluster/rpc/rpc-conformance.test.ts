@@ -1,7 +1,7 @@
-import { checkRpc } from '../../../src/testing/conformance/rpc.ts';
-import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.ts';
+import { checkRpc } from '../../testing/conformance/rpc.ts';
+import type { RpcFixture } from '../../testing/conformance/rpc-fixture.ts';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../testing/scenarios/rpc/memory-rpc.ts';
 import { SimNetwork } from '../../../src/testing/sim-network.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 import { silentLogger } from '../../../src/base/logger.ts';

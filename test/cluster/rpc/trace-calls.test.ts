@@ -14,7 +14,7 @@ import { call, defineService, stream } from '../../../src/cluster/rpc/contract.t
 import type { NodeRpc } from '../../../src/cluster/rpc/node-rpc.ts';
 import { traceCalls } from '../../../src/cluster/rpc/trace-calls.ts';
 import { ClusterError } from '../../../src/base/errors.ts';
-import { MemoryRpc } from '../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
 const chain = defineService('chain', {

@@ -4,7 +4,7 @@ import { type RunningParts, startParts, stopParts } from '../../../src/node/asse
 import type { NodeEnvironment } from '../../../src/host/environment.ts';
 import { createOptionSources } from '../../../src/node/node-environment.ts';
 import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.ts';
-import type { RpcFixture } from '../../../src/testing/conformance/rpc-fixture.ts';
+import type { RpcFixture } from '../../testing/conformance/rpc-fixture.ts';
 import type { Waiter } from '../../../src/testing/conformance/suite.ts';
 import { TappedConnections } from '../link/link-world.ts';
 

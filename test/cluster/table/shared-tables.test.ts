@@ -5,7 +5,7 @@ import { bytesToText, textToBytes } from '../../../src/base/text.ts';
 import { TableMachine } from '../../../src/cluster/table/machine/table-machine.ts';
 import { SharedTables } from '../../../src/cluster/table/shared-tables.ts';
 import type { SharedTable } from '../../../src/cluster/table/api.ts';
-import { MemoryLinks, type MemoryNode } from '../../../src/testing/memory-links.ts';
+import { MemoryLinks, type MemoryNode } from '../../testing/memory-links.ts';
 import { CountedMetrics } from '../../testing/counted-metrics.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 

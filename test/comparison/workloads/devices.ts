@@ -1,5 +1,5 @@
 import { readField } from '../../../src/base/errors.ts';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { type Arrival, SimTarget } from '../../testing/scenarios/bridges/sim-target.ts';
 import { MqttDevice } from '../mqtt-device.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { makeRequests, spread } from './activity.ts';

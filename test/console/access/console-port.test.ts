@@ -7,7 +7,7 @@ import { must } from '../../../src/base/assert.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import { findIpRange, type IpRange } from '../../../src/base/ip-range.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { Simulator } from '../../../src/testing/index.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
 import { SpentClock } from '../../spent-clock.ts';
 
 function open(proxies: readonly IpRange[] = [], clock: Clock = new SpentClock()) {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { ClusterNode } from '../../../src/node/cluster-node.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import type { BridgeInfo } from '../../../src/features/bridges/api.ts';
-import { addsUp } from '../../../src/testing/scenarios/bridges/bridge-checker.ts';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { addsUp } from '../../testing/scenarios/bridges/bridge-checker.ts';
+import { type Arrival, SimTarget } from '../../testing/scenarios/bridges/sim-target.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 type Fields = Record<string, unknown>;

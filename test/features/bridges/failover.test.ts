@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { findArrivalViolations } from '../../../src/testing/scenarios/bridges/bridge-checker.ts';
-import { targetFaults } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { findArrivalViolations } from '../../testing/scenarios/bridges/bridge-checker.ts';
+import { targetFaults } from '../../testing/scenarios/bridges/sim-target.ts';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 import { BridgeLab } from './bridge-lab.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.ts';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { type Arrival, SimTarget } from '../../testing/scenarios/bridges/sim-target.ts';
 import type { StreamInfo } from '../../../src/state/streams/api.ts';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';

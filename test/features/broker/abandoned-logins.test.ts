@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { connect, otherNode, startBrokers, total } from './cluster-fixture.ts';
 
 describe('a login that its client has abandoned', () => {

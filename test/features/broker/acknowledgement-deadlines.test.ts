@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import type { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import type { MessageOutcome } from '../../../src/features/devices/api/device.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, nodes, startBrokers } from './cluster-fixture.ts';

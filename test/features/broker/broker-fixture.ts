@@ -10,7 +10,7 @@ import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.ts'
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
 import { NodeHealth } from '../../../src/host/node-health.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
-import { SinglePlacement } from '../../../src/testing/single-placement.ts';
+import { SinglePlacement } from '../../testing/single-placement.ts';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
 import { connectPacket, RawClient } from './gateway/mqtt-fixture.ts';
 import { ClientGate, type ClientGateDeps } from '../../../src/features/broker/access/client-gate.ts';

@@ -3,7 +3,7 @@ import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
 import { clientToLines } from '../../../src/features/broker/commands/client-lines.ts';
 import { brokerContract } from '../../../src/features/broker/operations.ts';
 import type { BrokerLimits } from '../../../src/features/broker/options.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
 import { collect } from '../devices/directory/fleet-fixture.ts';
 import { connect, numbers, publish } from './cluster-fixture.ts';
 

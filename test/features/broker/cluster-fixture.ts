@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { BrokerCounters } from '../../../src/features/broker/broker-counters.ts';
 import type { BrokerLimits } from '../../../src/features/broker/options.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 
 export const nodes = ['a', 'b', 'c'] as const;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { offlineMsMax } from '../../../src/features/broker/cluster/offline-events.ts';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { connect, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.ts';
 
 /** The topics whose messages node b sends to other nodes. */

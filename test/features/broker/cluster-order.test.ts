@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { every } from '../../../src/base/time/every.ts';
-import { findWillViolations } from '../../../src/testing/scenarios/broker/sessions-checker.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { findWillViolations } from '../../testing/scenarios/broker/sessions-checker.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, cutOff, heal, keyOf, nodes, numbers, otherNode, slowDown, startBrokers } from './cluster-fixture.ts';
 

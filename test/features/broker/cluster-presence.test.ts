@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { every } from '../../../src/base/time/every.ts';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, cutOff, heal, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { findDeliveryViolations } from '../../../src/testing/scenarios/broker/sessions-checker.ts';
-import { sessionsScenario } from '../../../src/testing/scenarios/broker/sessions-scenario.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { findDeliveryViolations } from '../../testing/scenarios/broker/sessions-checker.ts';
+import { sessionsScenario } from '../../testing/scenarios/broker/sessions-scenario.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import {
   beginStop,
   connect,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, keyOf, nodes, numbers, publish, slowDown, startBrokers, total } from './cluster-fixture.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { wan } from '../../../src/cluster/membership/node-profiles.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.ts';

@@ -4,8 +4,8 @@ import { ClientGate } from '../../../src/features/broker/access/client-gate.ts';
 import { createBrokerCounters } from '../../../src/features/broker/broker-counters.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import { readinessOf } from '../../../src/host/readiness.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 
 const fail = (): never => {
   throw new Error('the status 500');

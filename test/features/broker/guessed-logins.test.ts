@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { IConnectPacket } from 'mqtt-packet';
 import { readField } from '../../../src/base/errors.ts';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.ts';
 import { Site } from '../devices/network/listeners/site.ts';
 import { connectPacket, RawClient } from './gateway/mqtt-fixture.ts';

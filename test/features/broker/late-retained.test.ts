@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import type { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { connect, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.ts';
 
 /** All nodes die when only node a has stored two retained messages of a client. The other two nodes start again. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 

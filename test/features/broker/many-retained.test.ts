@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
 import { connect } from './cluster-fixture.ts';
 
 /** `SCALEBUS_RETAINED=1000000` runs the full size, which takes about a minute. */

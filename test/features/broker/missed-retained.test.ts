@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { after } from '../../../src/base/clock.ts';
 import { textToBytes } from '../../../src/base/text.ts';
 import { messageToBytes } from '../../../src/features/broker/machine/slot/stored-message.ts';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import type { SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import type { SimClientOptions, SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, cutOff, heal, keyOf, nodes, numbers, slowDown, startBrokers } from './cluster-fixture.ts';
 

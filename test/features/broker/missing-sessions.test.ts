@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import type { BrokerLimits } from '../../../src/features/broker/options.ts';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.ts';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 /** Absent clients with sessions in all slots. Then the power fails, and only some nodes come back. */
 async function afterPowerCut(
@@ -259,6 +260,6 @@ describe('a broker with missing stored sessions', function missing() {
 });
 
 async function countRecords({ cluster }: SimBrokers): Promise<number> {
-  const placements = await Promise.all(nodes.map((node) => cluster.node(node).parts.placement()));
+  const placements = await Promise.all(nodes.map((node) => placementOf(cluster.node(node))));
   return placements.flatMap((placement) => placement.info()).reduce((sum, { records }) => sum + records, 0);
 }

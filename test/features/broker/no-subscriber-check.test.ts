@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { must } from '../../../src/base/assert.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import type { NodeHost } from '../../../src/node/node-host.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { pickRandom, type Random } from '../../../src/base/random.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import { matchesFilter } from '../../../src/io/mqtt/machine/topic-filter.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { nodes, numbers } from './cluster-fixture.ts';
 

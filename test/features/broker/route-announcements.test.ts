@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { NodeNotices } from '../../../src/features/broker/cluster/node-notices.ts';
 import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.ts';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { connect, keyOf, numbers, slowDown, startBrokers } from './cluster-fixture.ts';
 import { apply, applyPart, createSlot, sampleCommands, toRequest } from './machine/slot-fixture.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.ts';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { collect } from '../devices/directory/fleet-fixture.ts';
 import { connect, numbers, startBrokers } from './cluster-fixture.ts';
 

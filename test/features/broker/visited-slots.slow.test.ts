@@ -3,8 +3,8 @@ import { mock } from 'node:test';
 import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { HostedRole } from '../../../src/state/placement/hosted-role.ts';
-import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, nodes, numbers, startBrokers, total } from './cluster-fixture.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.ts';

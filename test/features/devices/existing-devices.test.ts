@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { toClusterName } from '../../../src/base/tenant-names.ts';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.ts';
 import { typeCommand } from '../../cli/sim-command.ts';
 import { readNamedBlock } from '../../docs/snippets.ts';

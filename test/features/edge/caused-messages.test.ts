@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import { derivedHeader } from '../../../src/cluster/access/system-names.ts';
 import { LiveLink } from '../../../src/features/edge/live-link.ts';
 import { ruleContract } from '../../../src/features/rules/operations.ts';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { readNamedBlock } from '../../docs/snippets.ts';
 import { EdgeSite, leakRule } from './edge-site.ts';
 

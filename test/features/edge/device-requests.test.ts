@@ -3,7 +3,7 @@ import type { Account } from '../../../src/cluster/access/options.ts';
 import { readField } from '../../../src/base/errors.ts';
 import { bytesToText, textToBytes } from '../../../src/base/text.ts';
 import type { TransportMessage } from '../../../src/features/devices/api/device.ts';
-import { SimDevice, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimDevice, SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { deviceRequestHandlers } from '../../../src/features/edge/device-requests/device-request-handlers.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import { settleLoading } from '../../settle-loading.ts';

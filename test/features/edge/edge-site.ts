@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.ts';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
 import type { ClusterNode } from '../../../src/node/cluster-node.ts';
-import { type SimDevice, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { type SimDevice, SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { EdgePair, type PairOptions } from './edge-pair.ts';
 
 type Side = 'hub' | 'edge';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { EdgePair } from './edge-pair.ts';
 
 describe('the latest values behind an edge', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 import { echoOf, Outage, timeUntil } from '../../node/outages.ts';
 

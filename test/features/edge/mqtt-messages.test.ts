@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { settleLoading } from '../../settle-loading.ts';
 import { EdgePair } from './edge-pair.ts';
 

@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import { readField } from '../../../src/base/errors.ts';
 import { HistoryNotes } from '../../../src/features/devices/api/history-notes.ts';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { EdgeSite, leakRule } from './edge-site.ts';
 
 const history = '{ kind: history, name: plant }';

@@ -1,4 +1,4 @@
-import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled } from '../../testing/scenarios/history/sim-history.ts';
 import type { HistorySeries } from '../../../src/features/history/api.ts';
 import type { HistoryStore } from '../../../src/features/history/history-store.ts';
 import { QueryResultBuilder } from '../../../src/features/history/machine/query-result-builder.ts';

@@ -4,7 +4,7 @@ import { errorText } from '../../../src/base/errors.ts';
 import type { History } from '../../../src/features/history/api.ts';
 import { findDevicePartition } from '../../../src/features/history/embedded/partitions.ts';
 import { NodeHistories } from '../../../src/features/history/node-histories.ts';
-import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled } from '../../testing/scenarios/history/sim-history.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { NaiveStore } from './naive-store.ts';
 import { collect } from './store-contract.ts';

@@ -10,6 +10,7 @@ import {
 } from '../../../src/index.ts';
 import type { Placement } from '../../../src/state/placement/api.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 /** A number for each key. */
 export const counter: ObjectType<
@@ -39,7 +40,7 @@ export class ObjectNodes<State, Methods, Reads> {
     for (const name of names) {
       const node = await this.startCaller(name, options);
       await this.cluster.settle(node.objects.define(this.#type));
-      this.#placements.set(name, await node.parts.placement());
+      this.#placements.set(name, await placementOf(node));
     }
     await this.calm();
     return this;

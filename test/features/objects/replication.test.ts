@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { defineObject } from '../../../src/index.ts';
 import { counter, ObjectNodes, upTo } from './object-nodes.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const names = ['a', 'b', 'c'];
 const plain = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`) } };
@@ -24,7 +25,7 @@ describe('objects and shared data with the option `copies`', function copies() {
     for (const [name, own] of Object.entries(types)) {
       await nodes.settle(node.objects.define(defineObject(name, { state: 0, slots: 1, methods: {}, ...own })));
     }
-    const infos = (await node.parts.placement()).info();
+    const infos = (await placementOf(node)).info();
     assert.deepEqual(Object.fromEntries(infos.map((info) => [info.role, Object.values(info.kept)])), {
       $shared: [3, true, false],
       'object:counter': [3, true, false],
@@ -47,7 +48,7 @@ describe('objects and shared data with the option `copies`', function copies() {
       await addAll();
     }
     await cluster.pass(8000);
-    const infos = (await cluster.node('a').parts.placement()).info();
+    const infos = (await placementOf(cluster.node('a'))).info();
     assert.deepEqual(
       infos.map((info) => [info.kept.strict, info.incomplete]),
       [

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import { defineObject, type KeyedObject } from '../../../src/index.ts';
 import { ObjectNodes, upTo } from './object-nodes.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 describe('an owner that stops', () => {
   it('moves the calls queued behind a running method to the next owner, in order', async () => {
@@ -28,7 +29,7 @@ describe('an owner that stops', () => {
       drainMs: 0,
     });
     const { owner } = nodes.place('k');
-    const placement = await nodes.cluster.node(owner).parts.placement();
+    const placement = await placementOf(nodes.cluster.node(owner));
     const [, next = '', third = ''] = placement.explain('object:slow', 'k').ranked;
     const { clock } = nodes.cluster.node(third).parts;
     pause = () => sleep(clock, 100);

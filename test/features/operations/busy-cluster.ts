@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import { call, type ClusterNode, defineObject, defineService } from '../../../src/index.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 export const nodes = ['a', 'b', 'c'] as const;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.ts';
 import { rolloutHooksOf } from '../../../src/features/devices/api/message-hold.ts';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { createExtension } from '../../../src/features/rollouts/firmware-service.ts';
-import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.ts';
-import { UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.ts';
+import { RolloutChecker } from '../../testing/scenarios/rollouts/rollout-checker.ts';
+import { UpdatingDevice } from '../../testing/scenarios/rollouts/updating-device.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import { takeRows } from '../../../src/host/operations/paging.ts';

@@ -1,9 +1,9 @@
 import { textToBytes } from '../../../src/base/text.ts';
 import type { DeviceProtocol } from '../../../src/features/devices/api/device.ts';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import type { Rollouts, RolloutStatus } from '../../../src/features/rollouts/api.ts';
-import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.ts';
-import { type UpdateBehaviour, UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.ts';
+import { RolloutChecker } from '../../testing/scenarios/rollouts/rollout-checker.ts';
+import { type UpdateBehaviour, UpdatingDevice } from '../../testing/scenarios/rollouts/updating-device.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { settleLoading } from '../../settle-loading.ts';
 import { Plant } from '../../state/resources/plant.ts';

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import { createLocalHost } from '../../../src/features/rules/cluster/local-host.ts';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.ts';
 import type { RuleRunnerOptions } from '../../../src/features/rules/runner-options.ts';
-import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 import type { SinkClaim, Sinks } from '../../../src/state/sinks/api.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 

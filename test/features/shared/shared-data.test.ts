@@ -6,6 +6,7 @@ import { must } from '../../../src/base/assert.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import type { SharedData } from '../../../src/features/shared/api.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const seed = Number(process.env['SHARED_SEED'] ?? 1);
 let sim: SimCluster;
@@ -26,7 +27,7 @@ async function joinAll(options: NodeOptions): Promise<void> {
 }
 
 async function calm(): Promise<void> {
-  const placements = await run(Promise.all(sim.running.map((name) => sim.node(name).parts.placement())));
+  const placements = await run(Promise.all(sim.running.map((name) => placementOf(sim.node(name)))));
   const isCalm = (): boolean => {
     const infos = placements.flatMap((placement) => placement.info());
     const isEven = infos.every(({ owned, moving, incomplete }) => owned > 0 && moving + incomplete === 0);
@@ -158,7 +159,7 @@ describe('shared data when an owner leaves', () => {
   for (const how of ['reset', 'silent', 'stop'] as const) {
     it(`counts and delivers everything once and in order: ${how}`, async () => {
       await startNodes('abc');
-      const placement = await run(sim.node('a').parts.placement());
+      const placement = await run(placementOf(sim.node('a')));
       const nameOnC = (kind: string): string =>
         String(
           must(
@@ -203,7 +204,7 @@ describe('shared data when an owner leaves', () => {
   it('reads records of format 1', async () => {
     sim = new SimCluster(seed, ['a']);
     await sim.startAll({ data: 'data' });
-    const placement = await run(sim.node('a').parts.placement());
+    const placement = await run(placementOf(sim.node('a')));
     const role = placement.join({ name: '$shared', slots: 64, handle: () => assert.fail('no call is made') });
     await calm();
     const records = JSON.parse(readFileSync(new URL('format-1.json', import.meta.url), 'utf8')) as [

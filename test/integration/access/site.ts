@@ -20,11 +20,11 @@ import {
   defineService,
   loadDeviceProtocol,
   type MqttBroker,
-  type MqttListener,
-  type MqttLogin,
   type NodeOptions,
-  type RsocketAccount,
 } from '../../../src/index.ts';
+import type { MqttListener } from '../../../src/features/broker/options.ts';
+import type { MqttLogin } from '../../../src/features/broker/logins/login-options.ts';
+import type { RsocketAccount } from '../../../src/cluster/link/link-options.ts';
 import { createNodeIn } from '../../../src/node/create-node.ts';
 import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.ts';
 import { resolveNodeOptions } from '../../../src/node/options/node-options.ts';

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import * as z from 'zod';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { type AuditEntry, call, ClusterError, defineService } from '../../../src/index.ts';
+import type { AuditEntry } from '../../../src/host/audit-store.ts';
+import { call, ClusterError, defineService } from '../../../src/index.ts';
 import { eventually } from '../process-fixture.ts';
 import { Client, Consoles, key, relayedMembers } from './console-fixture.ts';
 

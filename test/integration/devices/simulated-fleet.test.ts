@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { type SimulatedEvent, simulateDevices } from '../../../src/index.ts';
+import type { SimulatedEvent } from '../../../src/features/devices/simulated/machine/device-plan.ts';
+import { simulateDevices } from '../../../src/index.ts';
 import { eventually } from '../process-fixture.ts';
 import { RealBrokers } from '../real-brokers.ts';
 

@@ -14,7 +14,7 @@ import { GuestLinks } from '../../../src/cluster/link/guest-links.ts';
 import { resolveLinkOptions } from '../../../src/cluster/link/link-options.ts';
 import { TcpConnections } from '../../../src/io/transport/tcp-connections.ts';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
-import { patternedBytes, RecordingSink, createRequest } from '../../../src/testing/conformance/link-pair.ts';
+import { patternedBytes, RecordingSink, createRequest } from '../../testing/conformance/link-pair.ts';
 import { CountedMetrics } from '../../testing/counted-metrics.ts';
 import { TestSecrets } from '../../cluster/link/link-world.ts';
 import { freePort } from '../../../bench/harness/ports.ts';

@@ -3,7 +3,7 @@ import { addressToText } from '../../../src/base/address.ts';
 import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.ts';
 import { rsocketJsEngines } from '../../../src/cluster/link/rsocket-js-engine.ts';
 import { loadRsocketJs } from '../../../src/cluster/link/rsocket-js-module.ts';
-import { checkLinks } from '../../../src/testing/conformance/links.ts';
+import { checkLinks } from '../../testing/conformance/links.ts';
 import { introduce } from '../../cluster/link/link-world.ts';
 import { startNode } from './link-node.ts';
 import { realWaiter } from './link-waiter.ts';

@@ -10,7 +10,7 @@ import {
   patternedBytes,
   RecordingSink,
   createRequest,
-} from '../../../src/testing/conformance/link-pair.ts';
+} from '../../testing/conformance/link-pair.ts';
 import { TlsConnections } from '../../../src/io/transport/tls-connections.ts';
 import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.ts';
 import { relayCapability } from '../../../src/cluster/link/relay.ts';
@@ -18,7 +18,7 @@ import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.ts
 import type { Link } from '../../../src/cluster/link/api.ts';
 import { RsocketLink } from '../../../src/cluster/link/rsocket-link.ts';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.ts';
-import { checkLinks } from '../../../src/testing/conformance/links.ts';
+import { checkLinks } from '../../testing/conformance/links.ts';
 import { introduce } from '../../cluster/link/link-world.ts';
 import { type NodeChoice, startNode } from './link-node.ts';
 import { tlsFile } from '../transport-fixture.ts';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { LogRun } from '../../../src/testing/scenarios/storage/log-run.ts';
+import { LogRun } from '../../testing/scenarios/storage/log-run.ts';
 import type { Log } from '../../../src/io/storage/log.ts';
 import { healthyDisk } from '../../../src/testing/sim-disk.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
-import { checkConnections } from '../../../src/testing/conformance/connections.ts';
-import { checkDatagrams } from '../../../src/testing/conformance/datagrams.ts';
+import { checkConnections } from '../../testing/conformance/connections.ts';
+import { checkDatagrams } from '../../testing/conformance/datagrams.ts';
 import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 

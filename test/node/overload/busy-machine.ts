@@ -5,7 +5,7 @@ import { ByteQueue } from '../../../src/io/transport/byte-queue.ts';
 import type { Connection, ConnectionHandlers } from '../../../src/io/transport/connections.ts';
 import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.ts';
 import { deviceReading, readingMsMax, receiveBufferBytes } from '../../../src/io/transport/transport-defaults.ts';
-import { beginStarvation } from '../../../src/testing/gray-failures.ts';
+import { beginStarvation } from '../../testing/gray-failures.ts';
 import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
 import type { SimMachine } from '../../../src/testing/sim-network.ts';
 

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { createTimedProtocol, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
+import { createTimedProtocol, SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { BusyMachine } from './busy-machine.ts';
 import { findLeader, names, watchLosses } from './survivors.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const reportMs = 4;
 /** Reports that a node can decode in a second. Storing them takes a part of that time. */
@@ -87,7 +88,7 @@ describe('three nodes that lose the leader of the registry', function () {
     await report(0.5, 3);
     cluster.kill(leader, 'reset');
     const placements = await cluster.settle(
-      Promise.all(cluster.running.map((name) => cluster.node(name).parts.placement())),
+      Promise.all(cluster.running.map((name) => placementOf(cluster.node(name)))),
     );
     const countRepaired = (): number =>
       placements

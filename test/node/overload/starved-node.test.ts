@@ -14,6 +14,7 @@ import { PlacedNodes } from '../../state/placement/placed-nodes.ts';
 import { BusyMachine } from './busy-machine.ts';
 import { StarvedPlant } from './starved-plant.ts';
 import { findLeader, names } from './survivors.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 /** In each role the node also owns a third of the slots, and follows the others. */
 const roles = ['voter', 'leader of the registry', 'leader of a stream'] as const;
@@ -48,7 +49,7 @@ describe('three nodes of which one is starved of CPU time @slow', function starv
         const others = names.filter((name) => name !== victim);
         const [healthy = ''] = others;
         await plant.report(role === 'leader of a stream' ? victim : healthy, others);
-        const placement = await cluster.settle(cluster.node(victim).parts.placement());
+        const placement = await cluster.settle(placementOf(cluster.node(victim)));
         const countOwned = (): number => placement.info().reduce((sum, { owned }) => sum + owned, 0);
         const ownedBefore = countOwned();
         // The worst case is a machine that is just fast enough to stay a member. Its usual work takes most of its share.
@@ -134,7 +135,7 @@ describe('the CPU time of nodes with strict keys @slow', () => {
     }
     await cluster.settle(Promise.all(starts));
     for (const name of names) {
-      nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
+      nodes.placements.set(name, await cluster.settle(placementOf(cluster.node(name))));
       nodes.join(name);
     }
     await cluster.pass(7000);

@@ -4,6 +4,7 @@ import { emptyBytes } from '../../../src/base/bytes.ts';
 import { fetchStatus } from '../../../src/state/registry/embedded/fetch-status.ts';
 import type { SimCluster } from '../../../src/testing/sim-cluster.ts';
 import { createGuest } from '../../state/registry/embedded/voter-cluster.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 export const names = ['a', 'b', 'c'];
 
@@ -18,7 +19,7 @@ export async function findLeader(cluster: SimCluster): Promise<string> {
 export async function watchLosses(cluster: SimCluster): Promise<(failed?: string) => string[]> {
   const joining = names.map(async (name) => {
     const node = cluster.node(name);
-    const placement = await node.parts.placement();
+    const placement = await placementOf(node);
     const role = placement.join({
       name: 'watched',
       slots: 16,

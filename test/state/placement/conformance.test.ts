@@ -1,13 +1,11 @@
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
-import {
-  checkPlacement,
-  type PlacementFixture,
-  SimCluster,
-  simulatedWaiter,
-  Simulator,
-  SinglePlacement,
-} from '../../../src/testing/index.ts';
+import { checkPlacement, type PlacementFixture } from '../../testing/conformance/placement.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { Simulator } from '../../../src/testing/simulator.ts';
+import { SinglePlacement } from '../../testing/single-placement.ts';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const runner = { describe, it };
 
@@ -22,6 +20,6 @@ checkPlacement(runner, 'a strict role', () => start(['a', 'b', 'c']), { strict: 
 async function start(names: readonly string[], options: NodeOptions = {}): Promise<PlacementFixture> {
   const cluster = new SimCluster(1, names);
   const nodes = await cluster.startAll({ ...options, registry: new MemoryRegistry(cluster.simulator) });
-  const placements = await Promise.all(nodes.map((node) => node.parts.placement()));
+  const placements = await Promise.all(nodes.map((node) => placementOf(node)));
   return { ...simulatedWaiter(cluster.simulator), placements };
 }

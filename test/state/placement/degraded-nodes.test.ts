@@ -5,6 +5,7 @@ import { hostOf } from '../../../src/host/host-of.ts';
 import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.ts';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { PlacedNodes } from './placed-nodes.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const three = ['a', 'b', 'c'];
 const patient = { repeat: true, timeoutMs: 30_000 };
@@ -18,7 +19,7 @@ describe('a cluster with slow disks @slow', () => {
     const { cluster } = nodes;
     await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withReplication(names)))));
     for (const name of three) {
-      nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
+      nodes.placements.set(name, await cluster.settle(placementOf(cluster.node(name))));
       nodes.join(name);
     }
     await cluster.pass(7000);
@@ -107,7 +108,7 @@ describe('strict keys with a flapping node', () => {
       const { cluster } = nodes;
       await cluster.settle(Promise.all(three.map((name) => cluster.start(name, withReplication(three)))));
       for (const name of three) {
-        nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
+        nodes.placements.set(name, await cluster.settle(placementOf(cluster.node(name))));
         nodes.join(name);
       }
       await cluster.pass(8000);

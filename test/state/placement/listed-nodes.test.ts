@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { PlacedNodes } from './placed-nodes.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const names = ['a', 'b', 'c'];
 const options = { ...withReplication(names), nodes: names.map((name) => ({ name, address: `${name}:7700` })) };
@@ -16,7 +17,7 @@ describe('stored data in a cluster with a static node list', () => {
     const { cluster } = nodes;
     await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
     for (const name of names) {
-      nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
+      nodes.placements.set(name, await cluster.settle(placementOf(cluster.node(name))));
       nodes.join(name);
     }
     await nodes.call('a', 'k', 'one', patient);

@@ -10,6 +10,7 @@ import type {
   RoleInfo,
 } from '../../../src/state/placement/api.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 /** Starts nodes, and waits until all of them have their slots. There are machines `a` to `d`. */
 export async function startPlaced(
@@ -43,7 +44,7 @@ export class PlacedNodes {
   async start(name: string, options: NodeOptions & { readonly joins?: boolean } = {}): Promise<void> {
     const { joins = true, ...given } = options;
     const node = await this.cluster.settle(this.cluster.start(name, given));
-    const placement = await this.cluster.settle(node.parts.placement());
+    const placement = await this.cluster.settle(placementOf(node));
     this.placements.set(name, placement);
     if (joins) this.join(name);
   }

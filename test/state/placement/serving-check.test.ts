@@ -4,6 +4,7 @@ import type { PlacedRole } from '../../../src/state/placement/api.ts';
 import { RoleContext } from '../../../src/state/placement/machine/role-context.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { startPlaced } from './placed-nodes.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const names = ['a', 'b', 'c', 'd'];
 
@@ -31,7 +32,7 @@ describe('the check that a node serves all its slots', function check() {
       const results = new Set<boolean>();
       const start = async (name: string): Promise<void> => {
         const node = await cluster.start(name, strict ? withReplication(names.slice(0, 3)) : {});
-        const placement = await node.parts.placement();
+        const placement = await placementOf(node);
         roles.set(name, placement.join({ name: 'keys', slots: 16, strict, handle: ({ body }) => ({ answer: body }) }));
       };
       /** Compares the two checks at every instant of the next 15 s. */

@@ -4,6 +4,7 @@ import { after } from '../../../src/base/clock.ts';
 import { bytesToText, textToBytes } from '../../../src/base/text.ts';
 import { endTurnWith } from '../../../src/base/time/slices.ts';
 import { PlacedNodes } from './placed-nodes.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 describe('calls that have waited for their slots', () => {
   it('are spread over several event loop turns if they are large, and no later call overtakes them', async () => {
@@ -26,7 +27,7 @@ describe('calls that have waited for their slots', () => {
     };
     const node = await nodes.cluster.settle(nodes.cluster.start('a'));
     const { clock } = node.parts;
-    nodes.placements.set('a', await nodes.cluster.settle(node.parts.placement()));
+    nodes.placements.set('a', await nodes.cluster.settle(placementOf(node)));
     nodes.join('a');
     const keys = ['k1', 'k2', 'k3', 'k4', 'k5'];
     const words = Array.from({ length: 20 }, (_, word) => word);
@@ -58,7 +59,7 @@ describe('calls that have waited for their slots', () => {
     };
     const node = await nodes.cluster.settle(nodes.cluster.start('a'));
     const { clock } = node.parts;
-    nodes.placements.set('a', await nodes.cluster.settle(node.parts.placement()));
+    nodes.placements.set('a', await nodes.cluster.settle(placementOf(node)));
     mock.method(clock, 'afterTurn', (run: () => void) => void clock.setTimer(after(clock.now(), 1), run));
     nodes.join('a');
     const keys = ['k1', 'k2', 'k3', 'k4', 'k5'];

@@ -4,6 +4,7 @@ import { bytesToText, textToBytes } from '../../../src/base/text.ts';
 import { createNode } from '../../../src/node/create-node.ts';
 import { makeFolder } from '../../io/storage/real-folder.ts';
 import { startPlaced } from './placed-nodes.ts';
+import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const data = { data: 'data' };
 
@@ -108,7 +109,7 @@ describe('placement with data directories', () => {
     const node = createNode({ name: 'a', port: 0, seeds: [], data: path, logger: false });
     try {
       await node.start();
-      const placement = await node.parts.placement();
+      const placement = await placementOf(node);
       const definition = { name: 'words', slots: 2, handle: () => ({ answer: textToBytes('') }) };
       assert.throws(() => placement.join({ ...definition, slots: 4 }), /2 slots in the data directory/);
       const role = placement.join(definition);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.ts';
+import { type Arrival, SimTarget } from '../../testing/scenarios/bridges/sim-target.ts';
 import { callWire } from '../../../src/host/operations/call-nodes.ts';
 import type { ConnectionTest } from '../../../src/host/resource-kind.ts';
 import { test } from '../../../src/state/resources/api/resource-changes.ts';

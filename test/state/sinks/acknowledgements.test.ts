@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { key, TenantSite } from '../../cluster/access/tenant-site.ts';

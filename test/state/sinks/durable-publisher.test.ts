@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.ts';
 import { readField } from '../../../src/base/errors.ts';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
-import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import type { KeepOptions } from '../../../src/state/sinks/api.ts';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
-import { reportsScenario } from '../../../src/testing/scenarios/sinks/reports-scenario.ts';
+import { reportsScenario } from '../../testing/scenarios/sinks/reports-scenario.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];

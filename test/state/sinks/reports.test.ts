@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.ts';
-import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.ts';
 import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
-import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';

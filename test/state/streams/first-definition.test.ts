@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';
-import type { NodeOptions, StreamSettings } from '../../../src/index.ts';
+import type { NodeOptions } from '../../../src/index.ts';
+import type { StreamSettings } from '../../../src/state/streams/api.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.ts';
 import { ClusterError } from '../../../src/base/errors.ts';
 import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
-import { runSimHistory } from '../../../src/testing/scenarios/history/sim-history.ts';
+import { runSimHistory } from '../../testing/scenarios/history/sim-history.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];

@@ -14,14 +14,13 @@ import type { NetworkComponent, Sessions } from './device.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.ts';
 import { deviceRevocationsOf, loadDevices } from './directory.ts';
-import type { HostParts } from '../../../host/host-parts.ts';
 import { historyNotesOf } from './history-notes.ts';
 import { productsOf } from './node-products.ts';
 import { offerTimedProducts } from './timed-products.ts';
 import { checkRunning } from '../../../host/running-node.ts';
 import { hostOf, toBuiltInNode } from '../../../host/host-of.ts';
 import { requestDrainsOf } from '../../../host/node-modules.ts';
-import { type NodeParts, partsOf } from '../../../state/placement/feature.ts';
+import type { HostParts } from '../../../host/host-parts.ts';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 import type { Given } from '../../../config/field.ts';
 import { code, fields, having } from '../../../config/kinds.ts';
@@ -35,7 +34,7 @@ import { gatewayMetrics, networkMetrics } from './gateway-metrics.ts';
 import { checkMayAcknowledge, onClientsRefused } from '../../../state/sinks/api/missing-replication.ts';
 
 /** Creates a network component from the parts of a node. Called once, when the gateway starts. */
-export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
+export type CreateComponent = (parts: HostParts) => NetworkComponent | Promise<NetworkComponent>;
 
 const componentField = code<NetworkComponent | CreateComponent>(
   'a network component with kind, local, start and stop, or a function that makes one',
@@ -217,7 +216,7 @@ export async function openGateway(
   };
   const { clock, random, logger } = parts;
   const component =
-    typeof componentOrFactory === 'function' ? await componentOrFactory(partsOf(node)) : componentOrFactory;
+    typeof componentOrFactory === 'function' ? await componentOrFactory(node.parts) : componentOrFactory;
   // All gateways of a node share one table, so that a device has one session, whatever transport it uses.
   const sessions = hostOf(node).keep('sessions of devices', (): Sessions => new SessionTable());
   const gateway = new Gateway(

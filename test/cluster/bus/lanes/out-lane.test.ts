@@ -9,7 +9,7 @@ import { ReceiveWindow } from '../../../../src/cluster/bus/machine/receive-windo
 import type { NumberRange } from '../../../../src/cluster/bus/machine/send-window.ts';
 import type { IncomingStream, StreamSink } from '../../../../src/cluster/link/api.ts';
 import { streamErrorCodes } from '../../../../src/cluster/link/api.ts';
-import { MemoryLinks } from '../../../../src/testing/memory-links.ts';
+import { MemoryLinks } from '../../../testing/memory-links.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('bus/out-lane', () => {

@@ -6,7 +6,7 @@ import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
 import { fromCredit, withOverflow } from '../../../../src/cluster/rpc/sources.ts';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
 import type { CreditRequest } from '../../../../src/cluster/rpc/credit-source.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const echo = defineService('echo', {

@@ -6,7 +6,7 @@ import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
 import type { InstanceEvent } from '../../../../src/cluster/rpc/api.ts';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const read = call<string, string>();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { call, defineService, type ServiceContract, stream } from '../../../../src/cluster/rpc/contract.ts';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const counterService = defineService('counter', {

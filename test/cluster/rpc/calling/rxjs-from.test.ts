@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { BehaviorSubject, from, of, switchMap } from 'rxjs';
 import { defineService, stream } from '../../../../src/cluster/rpc/contract.ts';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 
 import { traceCalls } from '../../../../src/cluster/rpc/trace-calls.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';

@@ -5,7 +5,7 @@ import { channel, defineService, stream } from '../../../../src/cluster/rpc/cont
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
 import { fromCredit } from '../../../../src/cluster/rpc/sources.ts';
 import { ClusterError } from '../../../../src/base/errors.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const files = defineService('files', {

@@ -6,7 +6,7 @@ import { satisfiesVersion } from '../../../../src/cluster/rpc/machine/versions.t
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
 import type { ServiceRegistration } from '../../../../src/cluster/rpc/rpc-manager.ts';
 import type { RpcOptions } from '../../../../src/cluster/rpc/rpc-options.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const shop = (version: string) =>

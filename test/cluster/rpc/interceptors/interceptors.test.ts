@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { cacheCalls, call, ClusterError, defineService, fallbackCalls, limitCalls, type RpcOptions } from 'scalebus';
+import { cacheCalls, call, ClusterError, defineService, fallbackCalls, limitCalls } from 'scalebus';
+import type { RpcOptions } from '../../../../src/cluster/rpc/rpc-options.ts';
 import { SimCluster } from 'scalebus/testing';
 
 const shop = defineService('shop', { version: '1.0.0', methods: { echo: call<unknown, unknown>(), other: call() } });

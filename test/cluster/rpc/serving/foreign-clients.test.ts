@@ -7,7 +7,7 @@ import { must } from '../../../../src/base/assert.ts';
 import { emptyBytes } from '../../../../src/base/bytes.ts';
 import { bytesToText } from '../../../../src/base/text.ts';
 import { type Links, streamErrorCodes } from '../../../../src/cluster/link/api.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const clock = defineService('clock', {

@@ -6,7 +6,7 @@ import * as z from 'zod';
 import { call, channel, defineService, stream } from '../../../../src/cluster/rpc/contract.ts';
 import type { SchemaIssue } from '../../../../src/cluster/rpc/serving/schema-check.ts';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const zodOrder = z.object({ id: z.string(), readings: z.array(z.object({ celsius: z.number().max(30) })) });

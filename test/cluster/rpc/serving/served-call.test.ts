@@ -11,7 +11,7 @@ import { ServedCall } from '../../../../src/cluster/rpc/serving/served-call.ts';
 import type { CallOptions } from '../../../../src/cluster/rpc/service-types.ts';
 import { TurnClock } from '../../../../src/base/time/turn-clock.ts';
 import { TimerWheel } from '../../../../src/base/time/timer-wheel.ts';
-import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.ts';
+import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const service = defineService('s', { version: '1.0.0', methods: { get: call<null, number>({}) } });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
 import type { BridgeInfo } from '../../../../src/features/bridges/api.ts';
-import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.ts';
+import { addsUp } from '../../../testing/scenarios/bridges/bridge-checker.ts';
 import type { EndRig } from '../connectors/connector-rig.ts';
 
 type Fields = Readonly<Record<string, unknown>>;

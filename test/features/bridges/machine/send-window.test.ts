@@ -8,7 +8,7 @@ import {
   progressToBytes,
 } from '../../../../src/features/bridges/machine/progress.ts';
 import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.ts';
-import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.ts';
+import { addsUp } from '../../../testing/scenarios/bridges/bridge-checker.ts';
 
 const rules = {
   batchMessages: 4,

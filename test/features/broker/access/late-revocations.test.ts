@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { LiveAccess } from '../../../../src/cluster/access/live-access.ts';
 import { resolveAccess } from '../../../../src/cluster/access/options.ts';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { deviceRevocationsOf, loadDevices } from '../../../../src/features/devices/api/directory.ts';
 import { holderContract } from '../../../../src/features/devices/directory/holders.ts';
 import type { NodeOptions } from '../../../../src/index.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after } from '../../../../src/base/clock.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { nodes } from '../cluster-fixture.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../../src/base/text.ts';
-import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import type { DeviceCommandOptions, Devices } from '../../../../src/features/devices/api.ts';
 import type { DeviceClientHandlers } from '../../../../src/features/devices/api/device.ts';
 import { collect, endOf, watchStates, watchTopics } from '../../devices/directory/fleet-fixture.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { queryObjects } from 'node:v8';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 
 const deviceCount = 300;
 

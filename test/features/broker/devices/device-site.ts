@@ -1,12 +1,12 @@
 import { readField } from '../../../../src/base/errors.ts';
 import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
 import { createBrokerDevices } from '../../../../src/features/broker/devices/broker-devices.ts';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.ts';
 import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
 import type { Checked, ProductPolicy } from '../../../../src/features/devices/api/product.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 /** Simulated nodes whose brokers have a device gateway. */

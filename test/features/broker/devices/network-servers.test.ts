@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import type { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
 import { endOf } from '../../devices/directory/fleet-fixture.ts';
 import { DeviceSite } from './device-site.ts';

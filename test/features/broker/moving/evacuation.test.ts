@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
 import { drain } from '../../../../src/host/operations-service/drain.ts';
 import { readinessOf } from '../../../../src/host/readiness.ts';
 import { codes } from '../../../../src/io/mqtt/machine/reason-codes.ts';

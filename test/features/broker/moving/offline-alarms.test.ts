@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
 import { brokerContract } from '../../../../src/features/broker/operations.ts';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { runRuleText } from '../../rules/cluster-rules.ts';
 import { DeviceSite } from '../devices/device-site.ts';
 

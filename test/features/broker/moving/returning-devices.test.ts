@@ -3,7 +3,7 @@ import { readField } from '../../../../src/base/errors.ts';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
 import { Holders } from '../../../../src/features/devices/directory/holders.ts';
 import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.ts';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { type DeviceOptions, MqttDevice } from '../../../comparison/mqtt-device.ts';
 import { outcomeOf } from '../../../comparison/outcome-of.ts';
 import { Site } from '../../../comparison/site.ts';

@@ -1,8 +1,8 @@
 import { after } from '../../../../src/base/clock.ts';
 import { every } from '../../../../src/base/time/every.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { nodes } from '../cluster-fixture.ts';
 
 /** Clients that begin at node a. They give a connect 10 s, and try again 1 to 5 s after a connection has ended. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket, IPublishPacket, ISubscription, Packet, QoS } from 'mqtt-packet';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
 import { connectPacket, RawClient } from '../gateway/mqtt-fixture.ts';
 
 /** The numbers of statements in the standards of MQTT 5 and 3.1.1. `3.1.2-4..6` stands for three of them. */

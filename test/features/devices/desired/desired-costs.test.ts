@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { converge } from '../../../../bench/devices/converge.ts';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { DesiredCache } from '../../../../src/features/devices/desired/desired-cache.ts';
 import { reconcilerLimits } from '../../../../src/features/devices/desired/desired-reconciler.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { type ClusterCopy, copyCluster } from '../../../../src/features/operations/copy-cluster.ts';
 import { SimFiles } from '../../../../src/testing/sim-files.ts';
 import { placementOf } from '../../../../src/state/placement/feature.ts';

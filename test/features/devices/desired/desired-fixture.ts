@@ -5,7 +5,7 @@ import type { TransportMessage } from '../../../../src/features/devices/api/devi
 import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
 import type { ProductModel } from '../../../../src/features/devices/api/product.ts';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.ts';
-import { SimDevice, type SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimDevice, type SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 /** What a device does with a `write`. `forget`: it replies, and reports nothing. */

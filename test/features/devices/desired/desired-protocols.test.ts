@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { EdgePair } from '../../edge/edge-pair.ts';
 import { startFleet } from '../directory/fleet-fixture.ts';
 import { FakeClient } from '../fake-client.ts';

@@ -3,7 +3,8 @@ import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.ts';
 import { ClusterError, mayHaveRun, readField } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.ts';
-import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimDevice } from '../../../testing/scenarios/devices/sim-fleet.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
 
 describe('commands from any node', () => {
   it('return the reply or the actual reason for the failure', async () => {
@@ -291,7 +292,7 @@ describe('commands from any node', () => {
   it('are queued on each side of a partition, so a device that visits both gets one twice @slow', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     await cluster.settle(devices.command('p/a', 'fan', 1, { ifOffline: 'keep' }));
-    const { owner = '' } = (await node.parts.placement()).explain('devices', 'p/a');
+    const { owner = '' } = (await placementOf(node)).explain('devices', 'p/a');
     const others = cluster.running.filter((name) => name !== owner);
     cluster.network.faults.partition([owner], others);
     await cluster.pass(45_000);

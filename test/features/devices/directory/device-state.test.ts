@@ -4,8 +4,8 @@ import { nameToRef } from '../../../../src/features/devices/directory/device-nam
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
 import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.ts';
-import { findCommandError, findWatchErrors } from '../../../../src/testing/scenarios/devices/devices-checker.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { findCommandError, findWatchErrors } from '../../../testing/scenarios/devices/devices-checker.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { EdgePair } from '../../edge/edge-pair.ts';
 import { endOf, startFleet, watchStates, watchTopics } from './fleet-fixture.ts';

@@ -5,7 +5,7 @@ import { productsOf } from '../../../../src/features/devices/api/node-products.t
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.ts';
 import type { DeviceFilter, Devices } from '../../../../src/features/devices/api.ts';
 import type { Checked, ProductPolicy } from '../../../../src/features/devices/api/product.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 interface FleetSetup {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.ts';
 import { CommandQueue } from '../../../../src/features/devices/directory/queued/command-queue.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 describe('devices whose queued commands make their records large', () => {

@@ -7,7 +7,7 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
 import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.ts';
 import { RecordSieve } from '../../../../src/features/devices/directory/lists/record-sieve.ts';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { DesiredReconciler } from '../../../../src/features/devices/desired/desired-reconciler.ts';
 import { eachPage } from '../../../../src/host/operations/paging.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';

@@ -6,7 +6,7 @@ import { DirectoryOwner } from '../../../../src/features/devices/directory/direc
 import { OwnedRecords, type RecordUpdate } from '../../../../src/features/devices/directory/owned-records.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 import { placementOf } from '../../../../src/state/placement/feature.ts';
-import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { type SimDevice, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createOrder, isOlder, type ReportOrder } from '../../../../src/features/devices/api/machine/report-order.ts';
-import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { createTimedProtocol, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const hourMs = 3_600_000;

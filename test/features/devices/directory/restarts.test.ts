@@ -3,7 +3,7 @@ import type { DeviceProtocol } from '../../../../src/features/devices/api/device
 import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
 import { runRuleText } from '../../rules/cluster-rules.ts';

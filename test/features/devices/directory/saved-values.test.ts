@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { AttachedDevice } from '../../../../src/features/devices/api.ts';
 import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { fillStore } from '../../../fill-store.ts';
 

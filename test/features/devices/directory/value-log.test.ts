@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.ts';
-import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
-import { beginDiskOutage } from '../../../../src/testing/scenarios/storage/disk-outages.ts';
-import { beginGrayFailure } from '../../../../src/testing/gray-failures.ts';
+import { type SimDevice, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
+import { beginDiskOutage } from '../../../testing/scenarios/storage/disk-outages.ts';
+import { beginGrayFailure } from '../../../testing/gray-failures.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 describe('the queued reports of a connection that has ended', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../../src/base/text.ts';
-import { SimDevice } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimDevice } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { startFleet, watchTopics } from '../directory/fleet-fixture.ts';
 
 const secret = 'q7Lw2Zr9Kd4Xv8Tn5Bc1';

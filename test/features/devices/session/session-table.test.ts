@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { DeviceClient } from '../../../../src/features/devices/api/device.ts';
 import { SessionTable } from '../../../../src/features/devices/session/session-table.ts';
-import { checkSessions } from '../../../../src/testing/conformance/sessions.ts';
+import { checkSessions } from '../../../testing/conformance/sessions.ts';
 
 checkSessions({ describe, it }, 'a table in memory', () => new SessionTable({ sessionsMax: 5000, perClientMax: 100 }));
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { HistoryAggregate } from '../../../../src/features/history/api.ts';
 import { DatabaseReader } from '../../../../src/features/history/databases/database-reader.ts';
 import type { HistoryDatabase } from '../../../../src/features/history/databases/history-database.ts';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled } from '../../../testing/scenarios/history/sim-history.ts';
 import { collect } from '../store-contract.ts';
 
 /** A database that claims to have 10,000 readings of this value for each device. */

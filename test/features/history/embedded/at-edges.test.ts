@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled, runSimHistory } from '../../../testing/scenarios/history/sim-history.ts';
 import { collect } from '../store-contract.ts';
 import { allTimes, LoneHistory } from './lone-history.ts';
 

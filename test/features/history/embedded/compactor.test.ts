@@ -4,7 +4,7 @@ import type { HistoryEntry, HistoryPoint } from '../../../../src/features/histor
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
 import { fanIn } from '../../../../src/features/history/embedded/machine/plan-job.ts';
 import { listPeriods } from '../../../../src/features/history/machine/periods.ts';
-import { smallSizes } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { smallSizes } from '../../../testing/scenarios/history/sim-history.ts';
 import { NaiveStore, entryToKey } from '../naive-store.ts';
 import { collect } from '../store-contract.ts';
 import { allAggregates, allKinds, allTimes, LoneHistory } from './lone-history.ts';

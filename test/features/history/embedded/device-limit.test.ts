@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled, runSimHistory } from '../../../testing/scenarios/history/sim-history.ts';
 import { LoneHistory } from './lone-history.ts';
 
 /** Space for three devices with short names. */

@@ -3,7 +3,7 @@ import {
   runSimHistory,
   runSimPartitions,
   smallSizes,
-} from '../../../../src/testing/scenarios/history/sim-history.ts';
+} from '../../../testing/scenarios/history/sim-history.ts';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 import { describeHistoryStore } from '../store-contract.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { HistoryPoint } from '../../../../src/features/history/api.ts';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled, runSimHistory } from '../../../testing/scenarios/history/sim-history.ts';
 import type { SimDisk } from '../../../../src/testing/sim-disk.ts';
 import { TenantSite } from '../../../cluster/access/tenant-site.ts';
 import { collect } from '../store-contract.ts';

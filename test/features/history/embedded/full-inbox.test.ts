@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled, runSimHistory } from '../../../testing/scenarios/history/sim-history.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import { TenantSite } from '../../../cluster/access/tenant-site.ts';
 import { allTimes, LoneHistory } from './lone-history.ts';

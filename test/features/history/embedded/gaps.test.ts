@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled } from '../../../testing/scenarios/history/sim-history.ts';
 import { healthyDisk } from '../../../../src/testing/sim-disk.ts';
 import { TenantSite } from '../../../cluster/access/tenant-site.ts';
 import { allTimes, LoneHistory } from './lone-history.ts';

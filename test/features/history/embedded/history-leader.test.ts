@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import type { HistoryPoint } from '../../../../src/features/history/api.ts';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
-import { neverCancelled, runSimHistory, smallSizes } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled, runSimHistory, smallSizes } from '../../../testing/scenarios/history/sim-history.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
 import { healthyDisk } from '../../../../src/testing/sim-disk.ts';

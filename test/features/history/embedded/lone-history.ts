@@ -4,11 +4,7 @@ import type { EmbeddedStore } from '../../../../src/features/history/embedded/em
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
 import type { RunningEmbeddedStore } from '../../../../src/features/history/embedded/run-embedded-store.ts';
 import type { DeviceSummaries } from '../../../../src/features/history/history-store.ts';
-import {
-  neverCancelled,
-  runSimHistory,
-  SimHistoryCounts,
-} from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled, runSimHistory, SimHistoryCounts } from '../../../testing/scenarios/history/sim-history.ts';
 import { must } from '../../../../src/base/assert.ts';
 import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';

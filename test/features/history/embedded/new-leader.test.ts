@@ -6,7 +6,7 @@ import { dayMs } from '../../../../src/features/history/embedded/machine/manifes
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
 import type { HistoryStore, NamedStore } from '../../../../src/features/history/history-store.ts';
 import { HistoryQueries } from '../../../../src/features/history/query/history-queries.ts';
-import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled, runSimHistory } from '../../../testing/scenarios/history/sim-history.ts';
 import { LoneHistory } from './lone-history.ts';
 
 const device = 'pump/1';

@@ -7,7 +7,7 @@ import { dayMs } from '../../../../src/features/history/embedded/machine/manifes
 import { findDevicePartition } from '../../../../src/features/history/embedded/partitions.ts';
 import { shareMetrics, createStoreMetrics } from '../../../../src/features/history/embedded/store-metrics.ts';
 import type { HistoryOptions } from '../../../../src/features/history/options.ts';
-import { SimHistoryCounts } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { SimHistoryCounts } from '../../../testing/scenarios/history/sim-history.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';

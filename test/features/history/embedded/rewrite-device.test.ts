@@ -3,7 +3,7 @@ import { pickRandom, SeededRandom } from '../../../../src/base/random.ts';
 import type { HistoryPoint } from '../../../../src/features/history/api.ts';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
 import { move } from '../../../../src/features/history/query/corrections.ts';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled } from '../../../testing/scenarios/history/sim-history.ts';
 import { askStore } from '../query-store.ts';
 import { NaiveStore } from '../naive-store.ts';
 import { collect } from '../store-contract.ts';

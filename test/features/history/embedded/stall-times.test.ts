@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
 import { ClusterError } from '../../../../src/base/errors.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
-import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.ts';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
+import { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
 import { SummaryGroup } from '../../../../src/features/history/embedded/summary-group.ts';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled } from '../../../testing/scenarios/history/sim-history.ts';
 import { askStore } from '../query-store.ts';
 import { collect } from '../store-contract.ts';
 import { allTimes, LoneHistory } from './lone-history.ts';

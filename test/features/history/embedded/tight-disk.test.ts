@@ -5,7 +5,7 @@ import { Pending } from '../../../../src/base/pending.ts';
 import type { HistoryPoint } from '../../../../src/features/history/api.ts';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.ts';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
-import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.ts';
+import { neverCancelled } from '../../../testing/scenarios/history/sim-history.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
 import type { SimDisk } from '../../../../src/testing/sim-disk.ts';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { settleLoading } from '../../../settle-loading.ts';
 import { Plant } from '../../../state/resources/plant.ts';
 

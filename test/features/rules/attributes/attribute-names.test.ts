@@ -3,7 +3,7 @@ import { findTopicDevice } from '../../../../src/features/rules/attributes/attri
 import { compileRules } from '../../../../src/features/rules/rule-compiler.ts';
 import { formatRuleFileError } from '../../../../src/features/rules/rule-file-error.ts';
 import type { DryRunDevice, DryRunEvent } from '../../../../src/features/rules/rule-view.ts';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { readDryRunDevices } from '../../../../src/features/rules/dry-run/dry-run-devices.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 import { readNamedBlock } from '../../../docs/snippets.ts';

@@ -7,7 +7,7 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
 import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.ts';
 import { devices as devicesFeature } from '../../../../src/features/devices/feature.ts';
 import { DeviceCache } from '../../../../src/features/rules/attributes/device-cache.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';

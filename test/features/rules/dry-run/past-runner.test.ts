@@ -5,7 +5,7 @@ import { toWallMs } from '../../../../src/base/clock.ts';
 import { parsePattern } from '../../../../src/base/topic.ts';
 import { PastEvents } from '../../../../src/features/rules/dry-run/past-events.ts';
 import { callWire } from '../../../../src/host/operations/call-nodes.ts';
-import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
 import type { PastRequest, PastResult, PastRun } from '../../../../src/features/rules/dry-run/past-results.ts';
 import { fillWire, tryPastWire } from '../../../../src/features/rules/dry-run/past-wires.ts';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 describe('a rule may wait', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.ts';
 import { RuleMachine } from '../../../../src/features/rules/machine/rule-machine.ts';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** The machine of a rule, and the list that gets its outputs. */

@@ -7,7 +7,7 @@ import type { Alarm, MuteRequest } from '../../../../src/features/rules/api/rule
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
 import { MuteTable } from '../../../../src/features/rules/mutes/mute-table.ts';
 import { mutesContract } from '../../../../src/features/rules/mutes/mutes-contract.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 
 const rule = `name: r

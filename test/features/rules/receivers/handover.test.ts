@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { receiverOf, ReceiverSite, ruleOf } from './receiver-site.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
 
 describe('a message that is on its way while the queue of its receiver moves', () => {
   async function start(names: string[]): Promise<ReceiverSite> {
@@ -21,7 +22,7 @@ describe('a message that is on its way while the queue of its receiver moves', (
 
   it('is not repeated if a new node takes the queue', async () => {
     const site = await start(['a']);
-    const placement = await site.plant.settle(site.plant.node('a').parts.placement());
+    const placement = await site.plant.settle(placementOf(site.plant.node('a')));
     const findOwner = (): unknown => placement.explain('messages/receiver/team', 'queue').owner;
     await site.add('b');
     // A new node gets its share after about five seconds.

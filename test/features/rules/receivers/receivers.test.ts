@@ -7,6 +7,7 @@ import type { Metrics } from '../../../../src/io/metrics/api.ts';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
 import { readNamedBlock } from '../../../docs/snippets.ts';
 import { receiverOf, ReceiverSite, ruleOf } from './receiver-site.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
 
 const notify = (more = ''): string =>
   `, notify: { webhook: 'http://chat.test/step', text: '{key} {alarm.change}'${more} }`;
@@ -434,7 +435,7 @@ describe('a notify message whose attempt has failed', () => {
     await site.apply(
       plain(`steps: [${results}, { ${hook('step', 'hello').replace(' }', ', body: { text: text, room: room } }')} }]`),
     );
-    const placement = await site.plant.node('a').parts.placement();
+    const placement = await placementOf(site.plant.node('a'));
     const [call, bodies] = [placement.call.bind(placement), new Array<string>()];
     placement.call = (request) => (bodies.push(new TextDecoder().decode(request.body)), call(request));
     site.answer = () => (site.attempts.length === 0 ? 503 : 200);
@@ -488,7 +489,7 @@ describe('recipients who are unreachable for ten minutes', () => {
       site.answer = () => 503;
       await flip(100);
       assert.ok(site.findStopped().includes('receiver ops'));
-      const owner = (await plant.node('a').parts.placement()).explain('messages/receiver/ops', '').owner;
+      const owner = (await placementOf(plant.node('a'))).explain('messages/receiver/ops', '').owner;
       for (let key = 12; key < 18; key += 1) await site.send(`/leak/k${key}`, 1, 1);
       plant.kill(owner ?? assert.fail(), 'silent');
       await flip(60);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import type { KeyedRule } from '../../../../src/features/rules/state/keyed-rule.ts';
 import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.ts';
 import { createLocalRole, type RuleRole } from '../../../../src/features/rules/state/rule-role.ts';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { createTimedProtocol, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.ts';
 import { KeyState } from '../../../../src/features/rules/machine/key-state.ts';
 import { adaptState, shiftState } from '../../../../src/features/rules/machine/move-state.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { ByteWriter } from '../../../../src/base/bytes.ts';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 import { createMachine, toEvent } from '../machine/machine-fixture.ts';

@@ -4,7 +4,7 @@ import { readField } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.ts';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 

@@ -4,7 +4,7 @@ import { must } from '../../../../src/base/assert.ts';
 import { after as later } from '../../../../src/base/clock.ts';
 import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { head, LocalRule } from './local-rule.ts';
 

@@ -8,7 +8,7 @@ import { KeyState } from '../../../../src/features/rules/machine/key-state.ts';
 import { mergeAlarms } from '../../../../src/features/rules/machine/merge-state.ts';
 import { shiftState } from '../../../../src/features/rules/machine/move-state.ts';
 import { ruleFields } from '../../../../src/features/rules/options.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { builtInSteps } from '../../../../src/features/rules/steps/built-in-steps.ts';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.ts';

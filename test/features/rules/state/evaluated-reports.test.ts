@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
 import { RuleState } from '../../../../src/features/rules/state/rule-state.ts';
-import { createTimedProtocol } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { createTimedProtocol } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { startFleet } from '../../devices/directory/fleet-fixture.ts';
 import { runRuleText } from '../cluster-rules.ts';
 

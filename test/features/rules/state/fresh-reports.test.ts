@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { createTimedProtocol, type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { createTimedProtocol, type SimDevice, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 
 const hourMs = 3_600_000;
 

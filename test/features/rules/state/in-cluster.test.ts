@@ -5,8 +5,9 @@ import { peersContract } from '../../../../src/features/rules/cluster/peers-cont
 import { healthOf } from '../../../../src/host/node-health.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
 import { head } from './local-rule.ts';
 
 const names = ['a', 'b', 'c'];
@@ -249,15 +250,15 @@ describe('stateful rules in a cluster', () => {
     assert.deepEqual([cleared, bus.publish('/in/x', 9).groups], [30, 0]);
     await cluster.settle(resources.delete(['rule/r'], { purge: true }));
     await cluster.pass(12_000);
-    for (const { parts, name } of nodes) {
-      const state = parts.storage?.state ?? assert.fail();
+    for (const node of nodes) {
+      const state = node.parts.storage?.state ?? assert.fail();
       assert.deepEqual(
         [...state.tables()].filter((table) => table.includes('rule/') && state.table(table).size > 0),
         [],
-        name,
+        node.name,
       );
       assert.deepEqual(
-        (await parts.placement()).info().filter(({ role }) => role.startsWith('rule')),
+        (await placementOf(node)).info().filter(({ role }) => role.startsWith('rule')),
         [],
       );
     }

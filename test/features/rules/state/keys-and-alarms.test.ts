@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 import { head, LocalRule } from './local-rule.ts';
 

@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.ts';
 import { NodeHealth, healthOf } from '../../../../src/host/node-health.ts';
 import { eachPage } from '../../../../src/host/operations/paging.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { head, withTable } from './local-rule.ts';
 
 const names = ['a', 'b', 'c'];

@@ -8,7 +8,7 @@ import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.ts'
 import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.ts';
 import { readTable } from '../../../../src/features/rules/cluster/rule-tables.ts';
 import type { BusApi } from '../../../../src/cluster/bus/api.ts';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** The beginning of most rules in these tests. */

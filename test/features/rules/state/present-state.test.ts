@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.ts';
-import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.ts';
+import { createTimedProtocol, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
 import { orderHeader } from '../../../../src/features/devices/api/machine/report-order.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 

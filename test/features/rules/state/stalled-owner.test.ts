@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { after } from '../../../../src/base/clock.ts';
-import { rulesScenario } from '../../../../src/testing/scenarios/rules/rules-scenario.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { rulesScenario } from '../../../testing/scenarios/rules/rules-scenario.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 
 const text = 'name: r\nfrom: /in/{device}\neach: device\nwhere: previous == null || value != previous\nto: /out';
 

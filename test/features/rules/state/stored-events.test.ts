@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.ts';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import type { KeepOutcome } from '../../../../src/state/sinks/api.ts';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';

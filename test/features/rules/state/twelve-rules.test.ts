@@ -6,10 +6,11 @@ import { silentLogger } from '../../../../src/base/logger.ts';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.ts';
 import { nodeRunners } from '../../../../src/features/rules/cluster/node-runners.ts';
 import type { BusApi, BusEvent } from '../../../../src/cluster/bus/api.ts';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 import { readNamedBlock } from '../../../docs/snippets.ts';
 import { LocalRule, withTable } from './local-rule.ts';
+import { placementOf } from '../../../../src/state/placement/feature.ts';
 
 interface Row {
   readonly atMs: number;
@@ -93,7 +94,7 @@ async function runInCluster(
   await cluster.pass(1500);
   const { bus } = cluster.node('desk');
   const heard = listen(bus, time.wrap(cluster.simulator));
-  const placement = await cluster.node('a').parts.placement();
+  const placement = await placementOf(cluster.node('a'));
   const key = keyOf(rule, rows[0]?.event ?? '');
   const killed = placement.explain(compiled[0]?.role?.name ?? '', key).owner ?? 'a';
   const kill = (): void => cluster.kill(killed, 'reset');

@@ -11,7 +11,7 @@ import { heapToCapacity } from '../../../../src/features/rules/state/state-capac
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 import { toEvent } from '../machine/machine-fixture.ts';
-import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { head } from '../state/local-rule.ts';
 import { outputsOf } from '../dry-run-fixture.ts';
 

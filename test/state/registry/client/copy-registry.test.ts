@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Registry } from 'scalebus';
-import { MemoryRegistry, Simulator } from 'scalebus/testing';
+import { MemoryRegistry } from 'scalebus/testing';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 import { copyRegistry } from '../../../../src/state/registry/client/copy-registry.ts';
 
 describe('copying a registry', () => {

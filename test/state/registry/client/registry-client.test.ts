@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { sleep } from '../../../../src/base/time/waiting.ts';
 import { ClusterError, type RegistryCommit, TokenFence } from '../../../../src/index.ts';
 import { RegistryClient } from '../../../../src/state/registry/client/registry-client.ts';
-import { MemoryRegistry, Simulator } from '../../../../src/testing/index.ts';
+import { MemoryRegistry } from '../../../../src/testing/index.ts';
+import { Simulator } from '../../../../src/testing/simulator.ts';
 import { testClientOptions } from '../../../../src/testing/registry-test-client.ts';
 
 describe('registry/client/registry-client', () => {

@@ -1,4 +1,5 @@
-import { checkRegistry, type RegistryFault } from '../../../../src/testing/index.ts';
+import { checkRegistry } from '../../../../src/testing/index.ts';
+import type { RegistryFault } from '../../../../src/testing/conformance/registry-fixture.ts';
 import { startVoters } from './voter-cluster.ts';
 
 describe('registry/embedded', function embedded() {

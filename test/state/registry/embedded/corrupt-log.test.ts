@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
-import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.ts';
+import { RegistryLab } from '../../../testing/scenarios/registry/registry-lab.ts';
 
 const hourMs = 3_600_000;
 const repaired = 'the log of this voter was damaged, and is written again from memory: check the disk';

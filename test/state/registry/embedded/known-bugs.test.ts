@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
 import { TokenFence } from '../../../../src/index.ts';
 import { SimFile } from '../../../../src/testing/sim-file.ts';
-import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.ts';
+import { RegistryLab } from '../../../testing/scenarios/registry/registry-lab.ts';
 
 async function startLab(voters: number, seed = 1, snapshotBytes?: number) {
   const lab = new RegistryLab(seed, voters, snapshotBytes);

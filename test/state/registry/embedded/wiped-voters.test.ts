@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.ts';
 import { findOpening } from '../../../../src/host/readiness.ts';
 import type { Connections } from '../../../../src/io/transport/connections.ts';
-import { RegistryLab } from '../../../../src/testing/scenarios/registry/registry-lab.ts';
+import { RegistryLab } from '../../../testing/scenarios/registry/registry-lab.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { createGuest, startVoters } from './voter-cluster.ts';
 

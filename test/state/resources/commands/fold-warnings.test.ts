@@ -5,7 +5,7 @@ import type { Reachability } from '../../../../src/state/registry/embedded/voter
 import { findVoterWarnings } from '../../../../src/state/registry/embedded/voter-warnings.ts';
 import type { NodeReport } from '../../../../src/state/resources/api.ts';
 import { showReports } from '../../../../src/state/resources/commands/show-commit.ts';
-import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { nodes, startBrokers } from '../../../features/broker/cluster-fixture.ts';
 import { StarvedPlant } from '../../../node/overload/starved-plant.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Arrival } from '../../../../src/testing/scenarios/bridges/sim-target.ts';
-import { addsUp, findArrivalViolations } from '../../../../src/testing/scenarios/bridges/bridge-checker.ts';
+import type { Arrival } from './sim-target.ts';
+import { addsUp, findArrivalViolations } from './bridge-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/bridges/bridge-checker', () => {

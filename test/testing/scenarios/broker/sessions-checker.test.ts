@@ -5,7 +5,7 @@ import {
   findRetainedViolations,
   findWillViolations,
   type SentMessage,
-} from '../../../../src/testing/scenarios/broker/sessions-checker.ts';
+} from './sessions-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/broker/sessions-checker', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { BusChecker, type CheckedSubscription } from '../../../../src/testing/scenarios/bus/bus-checker.ts';
+import { BusChecker, type CheckedSubscription } from './bus-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const home = 'a@1';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { busScenario } from '../../../../src/testing/scenarios/bus/bus-scenario.ts';
+import { busScenario } from './bus-scenario.ts';
 
 describe('testing/bus', function busRuns() {
   this.timeout(120_000);

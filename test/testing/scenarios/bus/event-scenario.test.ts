@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { eventScenario } from '../../../../src/testing/scenarios/bus/event-scenario.ts';
+import { eventScenario } from './event-scenario.ts';
 
 /** Seeds that failed once, and the fault that was found by them: of the bus, or of its checker. */
 const fixedSeeds: Readonly<Record<number, string>> = {

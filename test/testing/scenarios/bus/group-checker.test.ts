@@ -1,5 +1,5 @@
 import type { BusEvent } from '../../../../src/cluster/bus/api.ts';
-import { type CheckedMember, GroupChecker } from '../../../../src/testing/scenarios/bus/group-checker.ts';
+import { type CheckedMember, GroupChecker } from './group-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const linkDown = { linked: false, inFlight: 1 };

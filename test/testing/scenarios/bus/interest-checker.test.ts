@@ -1,4 +1,4 @@
-import { findInterestErrors } from '../../../../src/testing/scenarios/bus/interest-checker.ts';
+import { findInterestErrors } from './interest-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/bus/interest-checker', () => {

@@ -1,4 +1,4 @@
-import { RequestChecker } from '../../../../src/testing/scenarios/bus/request-checker.ts';
+import { RequestChecker } from './request-checker.ts';
 import { ClusterError } from '../../../../src/base/errors.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 

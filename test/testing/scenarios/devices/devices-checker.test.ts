@@ -5,7 +5,7 @@ import {
   findFlickerErrors,
   findRecordErrors,
   findWatchErrors,
-} from '../../../../src/testing/scenarios/devices/devices-checker.ts';
+} from './devices-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/devices/devices-checker', () => {

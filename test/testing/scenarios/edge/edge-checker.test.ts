@@ -1,4 +1,4 @@
-import { EdgeChecker } from '../../../../src/testing/scenarios/edge/edge-checker.ts';
+import { EdgeChecker } from './edge-checker.ts';
 import type { StreamEvent } from '../../../../src/state/streams/api.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { findHistoryErrors, type SeenHistory } from '../../../../src/testing/scenarios/history/history-checker.ts';
-import { historyScenario } from '../../../../src/testing/scenarios/history/history-scenario.ts';
+import { findHistoryErrors, type SeenHistory } from './history-checker.ts';
+import { historyScenario } from './history-scenario.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const sent = [

@@ -1,4 +1,4 @@
-import { JobChecker } from '../../../../src/testing/scenarios/jobs/job-checker.ts';
+import { JobChecker } from './job-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/jobs/job-checker', () => {

@@ -1,6 +1,6 @@
 import type { Member, MemberEvent } from '../../../../src/cluster/membership/api.ts';
-import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched-membership.ts';
-import { MembershipChecker } from '../../../../src/testing/scenarios/membership/membership-checker.ts';
+import type { WatchedMembership } from './watched-membership.ts';
+import { MembershipChecker } from './membership-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 /** What the node `a` is told of `b`, how it lists `b` in the end, and what it then says of itself. */

@@ -1,17 +1,10 @@
 import assert from 'node:assert/strict';
 import type { Member, MemberEvent } from '../../../../src/cluster/membership/api.ts';
-import {
-  type MembershipRule,
-  membershipRules,
-} from '../../../../src/testing/scenarios/membership/membership-checker.ts';
-import { disturbances } from '../../../../src/testing/scenarios/membership/membership-plan.ts';
-import {
-  MembershipRun,
-  type MembershipRunOptions,
-  ruleOf,
-} from '../../../../src/testing/scenarios/membership/membership-run.ts';
-import { membershipScenario } from '../../../../src/testing/scenarios/membership/membership-scenario.ts';
-import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched-membership.ts';
+import { type MembershipRule, membershipRules } from './membership-checker.ts';
+import { disturbances } from './membership-plan.ts';
+import { MembershipRun, type MembershipRunOptions, ruleOf } from './membership-run.ts';
+import { membershipScenario } from './membership-scenario.ts';
+import type { WatchedMembership } from './watched-membership.ts';
 
 /** Failures of long searches, by what was wrong then. */
 const onceBroken: readonly { readonly seed: number; readonly was: string }[] = [

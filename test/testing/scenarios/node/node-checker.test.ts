@@ -1,9 +1,4 @@
-import {
-  findEventErrors,
-  findInstanceErrors,
-  findViewErrors,
-  type NodeView,
-} from '../../../../src/testing/scenarios/node/node-checker.ts';
+import { findEventErrors, findInstanceErrors, findViewErrors, type NodeView } from './node-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/node/node-checker', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { nodeScenario } from '../../../../src/testing/scenarios/node/node-scenario.ts';
+import { nodeScenario } from './node-scenario.ts';
 
 describe('testing/scenarios/node/node-scenario', function () {
   this.timeout(60_000);

@@ -1,4 +1,4 @@
-import { PlacementChecker } from '../../../../src/testing/scenarios/placement/placement-checker.ts';
+import { PlacementChecker } from './placement-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/placement/placement-checker', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { PlacementChecker } from '../../../../src/testing/scenarios/placement/placement-checker.ts';
-import { placementScenario } from '../../../../src/testing/scenarios/placement/placement-scenario.ts';
+import { PlacementChecker } from './placement-checker.ts';
+import { placementScenario } from './placement-scenario.ts';
 
 describe('the placement scenario', function scenario() {
   this.timeout(120_000);

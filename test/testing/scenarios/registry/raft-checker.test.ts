@@ -1,5 +1,5 @@
 import type { RaftEntry } from '../../../../src/state/registry/machine/raft/raft-entry.ts';
-import { RaftChecker } from '../../../../src/testing/scenarios/registry/raft-checker.ts';
+import { RaftChecker } from './raft-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/registry/raft-checker', () => {

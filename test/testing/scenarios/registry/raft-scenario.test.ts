@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { runRaftSeed } from '../../../../src/testing/scenarios/registry/raft-scenario.ts';
-import { addCount } from '../../../../src/testing/sim-scenario.ts';
+import { runRaftSeed } from './raft-scenario.ts';
+import { addCount } from '../../sim-scenario.ts';
 
 describe('testing/registry/raft-scenario', function raftScenario() {
   this.timeout(120_000);

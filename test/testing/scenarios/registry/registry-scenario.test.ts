@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { registryScenario } from '../../../../src/testing/scenarios/registry/registry-scenario.ts';
+import { registryScenario } from './registry-scenario.ts';
 
 describe('testing/registry/registry-scenario', function scenario() {
   this.timeout(120_000);

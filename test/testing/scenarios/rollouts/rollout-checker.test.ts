@@ -1,5 +1,5 @@
 import type { RolloutDeviceState } from '../../../../src/features/rollouts/api.ts';
-import { type DeviceOutcome, RolloutChecker } from '../../../../src/testing/scenarios/rollouts/rollout-checker.ts';
+import { type DeviceOutcome, RolloutChecker } from './rollout-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/rollouts/rollout-checker', () => {

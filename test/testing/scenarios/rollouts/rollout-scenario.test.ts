@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { rolloutScenario } from '../../../../src/testing/scenarios/rollouts/rollout-scenario.ts';
+import { rolloutScenario } from './rollout-scenario.ts';
 
 describe('testing/scenarios/rollouts/rollout-scenario', function scenario() {
   this.timeout(120_000);

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../../src/base/errors.ts';
-import { CallChecker } from '../../../../src/testing/scenarios/rpc/call-checker.ts';
+import { CallChecker } from './call-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/rpc/call-checker', () => {

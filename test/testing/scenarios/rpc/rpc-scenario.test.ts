@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { runRpcSeed } from '../../../../src/testing/scenarios/rpc/rpc-scenario.ts';
+import { runRpcSeed } from './rpc-scenario.ts';
 
 describe('calls under faults', function seeds() {
   this.timeout(120_000);

@@ -1,18 +1,8 @@
 import assert from 'node:assert/strict';
-import type {
-  ActionRun,
-  Outage,
-  RuleHistory,
-  SentEvent,
-  ProcessedEvent,
-} from '../../../../src/testing/scenarios/rules/rule-history.ts';
-import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.ts';
+import type { ActionRun, Outage, RuleHistory, SentEvent, ProcessedEvent } from './rule-history.ts';
+import { yamlToRules } from './sim-rules.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
-import {
-  findFinalStateErrors,
-  findRuleErrors,
-  type RuleFinalState,
-} from '../../../../src/testing/scenarios/rules/rules-checker.ts';
+import { findFinalStateErrors, findRuleErrors, type RuleFinalState } from './rules-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 const keyed = 'from: /in/{device}\neach: device\n';

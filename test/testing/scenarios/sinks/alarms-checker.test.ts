@@ -1,4 +1,4 @@
-import { findAlarmErrors } from '../../../../src/testing/scenarios/sinks/alarms-checker.ts';
+import { findAlarmErrors } from './alarms-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 function judge(changeCount: number, openCount = 0): () => string[] {

@@ -1,4 +1,4 @@
-import { findNewestErrors } from '../../../../src/testing/scenarios/sinks/newest-checker.ts';
+import { findNewestErrors } from './newest-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 function judge(newest: number, latest: unknown, hasAlarm: boolean): () => string[] {

@@ -1,4 +1,4 @@
-import { findReportErrors, type SinkContents } from '../../../../src/testing/scenarios/sinks/reports-checker.ts';
+import { findReportErrors, type SinkContents } from './reports-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/sinks/reports-checker', () => {

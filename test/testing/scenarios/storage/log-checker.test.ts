@@ -1,8 +1,4 @@
-import {
-  type RelaxedGuarantees,
-  LogChecker,
-  type LogScan,
-} from '../../../../src/testing/scenarios/storage/log-checker.ts';
+import { type RelaxedGuarantees, LogChecker, type LogScan } from './log-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/storage/log-checker', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { logScenario } from '../../../../src/testing/scenarios/storage/log-scenario.ts';
+import { logScenario } from './log-scenario.ts';
 
 const rareSeeds = {
   'keeps the records after a synced gap through a second recovery': 27_100_876,

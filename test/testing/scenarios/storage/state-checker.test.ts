@@ -1,4 +1,4 @@
-import { type CheckedStore, StateChecker } from '../../../../src/testing/scenarios/storage/state-checker.ts';
+import { type CheckedStore, StateChecker } from './state-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/storage/state-checker', () => {

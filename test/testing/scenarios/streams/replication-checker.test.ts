@@ -1,5 +1,5 @@
 import type { StreamEvent } from '../../../../src/state/streams/api.ts';
-import { ReplicationChecker } from '../../../../src/testing/scenarios/streams/replication-checker.ts';
+import { ReplicationChecker } from './replication-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/streams/replication-checker', () => {

@@ -1,4 +1,4 @@
-import { StreamChecker } from '../../../../src/testing/scenarios/streams/stream-checker.ts';
+import { StreamChecker } from './stream-checker.ts';
 import { itAccepts, itRefuses } from '../../checker-cases.ts';
 
 describe('testing/scenarios/streams/stream-checker', () => {

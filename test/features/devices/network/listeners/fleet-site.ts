@@ -1,6 +1,6 @@
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.ts';
 import type { MqttBrokerOptions } from '../../../../../src/features/broker/options.ts';
-import { type SimClientOptions, SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { type SimClientOptions, SimMqttClient } from '../../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import type { DeviceEntry } from '../../../../../src/features/devices/api.ts';
 import type { Site } from './site.ts';
 

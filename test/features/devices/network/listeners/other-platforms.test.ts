@@ -3,7 +3,7 @@ import { generate, parse } from 'coap-packet';
 import { must } from '../../../../../src/base/assert.ts';
 import type { BrokerAuthenticate } from '../../../../../src/features/broker/access.ts';
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.ts';
-import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.ts';
 import { Site } from './site.ts';
 

@@ -3,7 +3,7 @@ import { generate, parse } from 'coap-packet';
 import { readField } from '../../../../../src/base/errors.ts';
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.ts';
 import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.ts';
-import { SimMqttClient } from '../../../../../src/testing/scenarios/broker/sim-mqtt-client.ts';
+import { SimMqttClient } from '../../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { loadDevices } from '../../../../../src/features/devices/api/directory.ts';
 import { Site } from './site.ts';
 

@@ -7,7 +7,7 @@ import { defaultRaftRules, type RaftEffects } from '../../../../../src/state/reg
 import { type RaftEntry, votersToBytes } from '../../../../../src/state/registry/machine/raft/raft-entry.ts';
 import { RaftMachine } from '../../../../../src/state/registry/machine/raft/raft-machine.ts';
 import type { RaftMessage } from '../../../../../src/state/registry/machine/raft/raft-message.ts';
-import { RaftLab } from '../../../../../src/testing/scenarios/registry/raft-lab.ts';
+import { RaftLab } from '../../../../testing/scenarios/registry/raft-lab.ts';
 
 const votersOf = (...ids: string[]) => ids.map((id) => ({ id, address: id }));
 const three = votersOf('a', 'b', 'c');

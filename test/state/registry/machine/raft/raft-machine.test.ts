@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LabVoter, RaftLab } from '../../../../../src/testing/scenarios/registry/raft-lab.ts';
+import { type LabVoter, RaftLab } from '../../../../testing/scenarios/registry/raft-lab.ts';
 
 describe('protocol/raft', () => {
   it('elects one leader, which commits with a majority and notifies the others', () => {
