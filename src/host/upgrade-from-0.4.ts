@@ -14,3 +14,18 @@ export const tagsFor040 = {
   sinks: { backlogs: '1' },
   resources: { 'reads-variables': 'yes', 'knows-tenants': 'yes', 'compares-before': 'yes', 'keeps-graces': 'yes' },
 } as const;
+
+/** Added to the request with which a member joins a consumer on another node. */
+export const consumerJoinFor040 = { takesTurns: true } as const;
+
+/** A settled replica-only node of 0.4.0 publishes the phase `new` in its role row, together with this flag. */
+export const settledRoleFlagOf040 = 8;
+
+/**
+ * Returns the bytes by which a leader of 0.4.0 may lengthen the row that announces a stream, because it writes such a
+ * definition twice. A row that does not fit would keep that node from starting.
+ */
+export function countExtraPlaceBytesOf040(definition: { readonly copies?: number; readonly inherited?: true }): number {
+  const isRepeated = definition.inherited === true || definition.copies === 1 || definition.copies === 3;
+  return isRepeated ? new TextEncoder().encode(`,"kept":${JSON.stringify(definition)}`).length : 0;
+}

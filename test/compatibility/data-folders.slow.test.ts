@@ -132,7 +132,7 @@ for (const release of selectBuilds(recordedReleases)) {
           for (const name of ['plain', 'orders', 'payments']) {
             const consumer = (await plant.b.streams.open(name)).consumer('billing', {
               ackWaitMs: 20_000,
-              attemptsMax: 7,
+              retry: { attempts: 7 },
             });
             for await (const { sequence, key, headers } of consumer) {
               assert.deepEqual([sequence, key, headers['origin']], [2, 'k', 'shop']);
@@ -334,7 +334,8 @@ async function writeStreams(plant: Plant, old: Product): Promise<void> {
     await stream.append('first');
     await stream.append(order, { id: 'order 2', key: 'k', headers: { origin: 'shop' } });
     await stream.append('third');
-    for await (const delivery of stream.consumer('billing', { ackWaitMs: 20_000, attemptsMax: 7, inFlightMax: 1 })) {
+    const optionsOfOldRelease = { ackWaitMs: 20_000, attemptsMax: 7, inFlightMax: 1 };
+    for await (const delivery of stream.consumer('billing', optionsOfOldRelease)) {
       await delivery.done();
       break;
     }

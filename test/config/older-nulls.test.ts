@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { busFields } from '../../src/cluster/bus/options.ts';
 import { read } from '../../src/config/read.ts';
 import { framingField } from '../../src/features/devices/network/framing/framing-field.ts';
-import { checkDefinition, checkSameDefinition } from '../../src/state/streams/definition.ts';
+import { checkDefinition, checkSameDefinition, fromStoredDefinition } from '../../src/state/streams/definition.ts';
 
 describe('null in the options of a program', () => {
   it('counts as absent where earlier versions accepted it', () => {
@@ -16,6 +16,6 @@ describe('null in the options of a program', () => {
     const text = '{ "sources": [{ "stream": "a", "topics": null }] }';
     const defined = checkDefinition(JSON.parse(text));
     assert.deepEqual(defined, { sources: [{ stream: 'a' }] });
-    assert.doesNotThrow(() => checkSameDefinition('s', JSON.parse(text), defined));
+    assert.doesNotThrow(() => checkSameDefinition('s', fromStoredDefinition(JSON.parse(text)), defined));
   });
 });

@@ -26,7 +26,7 @@ export function createQueues(streams: NodeStreams): Queues {
     has: (name) => streams.definitionOf(name) !== undefined,
     define: async (name, definition) => {
       const localDefinition = local?.definitionOf(name);
-      if (localDefinition === undefined) await streams.define(name, definition, { exact: true });
+      if (localDefinition === undefined) await streams.defineExactly(name, definition);
       else if (!streams.hasDefinition(name, definition)) await streams.update(name, definition);
     },
     dataNodes: () =>

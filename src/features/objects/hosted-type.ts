@@ -32,8 +32,6 @@ export interface ObjectsDeps {
   /** The number of slots for a type without `slots`. Overrides the default of placement. */
   readonly defaultSlots?: number | undefined;
   readonly contexts?: NodeContexts | undefined;
-  /** Whether calls may carry headers. False while a node of an earlier release may own an object. */
-  readonly canSendHeaders?: () => boolean;
 }
 
 /** The name of a type's placement role. */

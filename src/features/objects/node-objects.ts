@@ -93,9 +93,9 @@ export class NodeObjects {
   }
 
   #addHeaders(call: Uint8Array): Uint8Array {
-    const { wire, contexts, canSendHeaders: takesHeaders } = this.#deps;
+    const { wire, contexts } = this.#deps;
     const headers = contexts?.findHeaders();
-    return headers === undefined || takesHeaders?.() !== true ? call : wire.addHeaders(call, headers);
+    return headers === undefined ? call : wire.addHeaders(call, headers);
   }
 
   #callWith({ role, key, body }: KeyCall, options: ObjectCallOptions): Promise<Uint8Array> {

@@ -12,8 +12,7 @@
  * ```
  *
  * A reminder can have `meta`, the metadata of the request that has set it, for which this layout has no field. So the
- * `meta` of all reminders is stored as the input of one extra reminder, which has no method and is never due. Earlier
- * releases can therefore read the record, and preserve it.
+ * `meta` of all reminders is stored as the input of one extra reminder, which has no method and is never due.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.ts';
@@ -79,10 +78,7 @@ export class ObjectWire {
     return this.#finishWithValue(writer, input, encoded);
   }
 
-  /**
-   * Wraps a call with headers. Only nodes with `objectHeadersCapability` can read the result; others report a missing
-   * method.
-   */
+  /** Wraps a call with headers. */
   addHeaders(call: Uint8Array, headers: StringMap): Uint8Array {
     return this.writeCall(withHeadersKind, '', [headers, call]);
   }
@@ -155,9 +151,8 @@ export class ObjectWire {
   }
 
   /**
-   * Removes the extra reminder, and gives each real one its `meta`. An earlier release may have replaced a reminder
-   * with a new one of the same name, without updating the extra reminder. The new one must not get the old `meta`, so
-   * the time has to match too.
+   * Removes the extra reminder, and gives each real one its `meta`. In a record that an earlier release stored, an
+   * entry may belong to a replaced reminder of the same name, so the time has to match too.
    */
   #withMeta(stored: readonly ScheduledCall[]): readonly ScheduledCall[] {
     const last = stored.at(-1);

@@ -1,5 +1,4 @@
 import type { ErrorOrigin } from '../../base/error-body.ts';
-import { byHello, findMissingCapability } from '../../host/capabilities.ts';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
 import { NodeObjects, type ObjectAddress } from './node-objects.ts';
 import { ObjectWire } from './object-wire.ts';
@@ -8,7 +7,6 @@ import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-me
 import type { ObjectInfo, TypeInfo } from './object-info.ts';
 import { objectsContract } from './operations.ts';
 import { replicationFactorOf } from '../../host/replication-factor.ts';
-import { objectHeadersCapability } from '../../host/member-traits.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { placementOf } from '../../state/placement/feature.ts';
 import { objectMetrics } from './object-metrics.ts';
@@ -31,10 +29,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
   const placement = await placementOf(host);
   const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }, logger));
   const origin = { node: host.name, exposeStacks: host.options.exposeStacks };
-  const { contexts, links, membership } = host.clusterParts;
-  // A member announces in its handshake whether it can read calls with headers. One without a link is assumed to.
-  const readsHeaders = byHello(links, objectHeadersCapability, 'capable');
-  const takesHeaders = (): boolean => findMissingCapability(membership.members(), readsHeaders).length === 0;
+  const { contexts } = host.clusterParts;
   const objects = new NodeObjects(
     {
       placement,
@@ -43,7 +38,6 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
       logger,
       wire,
       contexts,
-      canSendHeaders: takesHeaders,
       hasReplication: replicationFactorOf(host) !== undefined,
       defaultSlots: host.environment.objectSlots,
     },

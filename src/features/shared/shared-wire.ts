@@ -146,5 +146,8 @@ function readCursor(reader: ByteReader): Cursor {
 }
 
 function unreadable(): ClusterError {
-  return new ClusterError('incompatible', 'a message about shared data cannot be read: upgrade the older node');
+  return new ClusterError(
+    'incompatible',
+    'a message about shared data cannot be read: run the same release on all nodes',
+  );
 }

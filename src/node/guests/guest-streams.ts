@@ -1,5 +1,5 @@
-import { historyTag } from '../../features/history/api/legacy-tag.ts';
 import { defineFeature } from '../../host/feature.ts';
+import { tagsFor040 } from '../../host/upgrade-from-0.4.ts';
 import { streams } from '../../state/streams/feature.ts';
 import { streamAccessContract, streamAccessHandlers } from '../../state/streams/stream-access.ts';
 
@@ -23,15 +23,12 @@ export const guestStreams = defineFeature({
       return isDeclared === true ? { isBack: !running.isMissing(stream) } : undefined;
     };
     const handlers = streamAccessHandlers(host.api(streams), {
+      defineExactly: async (name, definition) => (await host.use(streams)).streams.defineExactly(name, definition),
       refuseUsed: rejectIfInUse,
       findDeclared,
       explainUnavailable: async (infos) =>
         (await import('../../state/streams/explain-unavailable.ts')).explainUnavailable(host, infos),
     });
-    host.clusterParts.rpc.register(streamAccessContract, handlers, {
-      id: 'node',
-      // The tag tells other nodes that this release supports device history.
-      tags: { [historyTag.name]: '' },
-    });
+    host.clusterParts.rpc.register(streamAccessContract, handlers, { id: 'node', tags: tagsFor040.streamAccess });
   },
 });

@@ -128,7 +128,7 @@ export interface PlacedRole {
   readonly slots: number;
   /**
    * The format in which records are written now: the newest that every node of the role can read. It increases when the
-   * last old node has gone.
+   * last node with a lower format has gone.
    */
   readonly format: number;
   /** True if the role is strict now. When that changes, each slot is released and loaded again. */
@@ -358,7 +358,7 @@ export interface RoleInfo {
   readonly records: number;
   /**
    * The replication settings in effect. They differ from the role's definition while other nodes have another
-   * definition, or run an earlier release.
+   * definition.
    */
   readonly kept: { readonly copies: number; readonly strict: boolean; readonly isLossless: boolean };
   /** The `zone` tag of the role's nodes, if they all have the same one. */

@@ -38,6 +38,7 @@ export function jsonToClaim(json: string): SlotClaim | undefined {
     listedIn,
     isLeased: leased === true,
   };
+  // Claims that an earlier release stored have no epochs.
   if (epochs === undefined) return claim;
   return Array.isArray(epochs) && epochs.every(isCount) ? { ...claim, epochs } : undefined;
 }

@@ -115,7 +115,6 @@ export class HostedRole implements PlacedRole {
       ledgerDeps,
     });
     this.#majorityTracker = new RoleStanding(this.#store?.members.length ?? 0);
-    roleView.setStrict(this.isStrict, table);
     this.#roleMachine = placementMachine.createRole(
       this.name,
       {
@@ -296,7 +295,7 @@ export class HostedRole implements PlacedRole {
   }
 
   hasFullNode(): boolean {
-    return this.#store?.isFull === true || [...this.#deps.view.nodes.values()].some(({ stance }) => stance?.isFull);
+    return this.#store?.isFull === true || [...this.#deps.view.nodes.values()].some(({ stance }) => stance.isFull);
   }
 
   listBlockingNodes(): readonly string[] {
@@ -360,7 +359,7 @@ export class HostedRole implements PlacedRole {
         host: hostOf(name),
         zone: zoneOf(name),
         isSettled: phase === 'settled',
-        isCopyOnly: stance?.isCopyOnly === true,
+        isCopyOnly: stance.isCopyOnly === true,
       });
     }
     // Store which nodes to wait for after a restart. This call only adds nodes: with the phase `new`, absent ones are
@@ -385,7 +384,7 @@ export class HostedRole implements PlacedRole {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
       this.#health.check(this.#roleMachine.context);
-      this.#health.checkDefinitions([...this.#deps.view.mismatched.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
+      this.#health.checkDefinitions([...this.#deps.view.mismatched], [...(this.#mode.ledger?.unreadable ?? [])]);
       // Store the role's nodes and the record format. The stored format never decreases, so 1 leaves it as it is until
       // this node has settled.
       this.#store?.setMetadata(this.#phases.updateKnownPeers(phase), phase === 'settled' ? this.format : 1);
@@ -496,7 +495,7 @@ export class HostedRole implements PlacedRole {
 
   /** Switches between strict and not strict when the role's nodes agree on that, and publishes this node's status. */
   #checkMode(now: MonotonicMs): void {
-    const { view, table } = this.#deps;
+    const { view } = this.#deps;
     const { context } = this.#roleMachine;
     const mode = this.#mode;
     const hasModeChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllPresent, now);
@@ -506,7 +505,6 @@ export class HostedRole implements PlacedRole {
       }
       this.#hasChangedSinceModeSwitch = false;
       context.ledger = mode.ledger;
-      view.setStrict(this.isStrict, table);
       this.#roleMachine.modeChanged(now);
       this.nodesChanged();
     }
@@ -530,7 +528,7 @@ export class HostedRole implements PlacedRole {
 
   #createSettings(): RoleSettings {
     return {
-      ...chooseSettings(this.#definition, this.#deps.copies, this.#deps.view),
+      ...chooseSettings(this.#definition, this.#deps.copies, this.isStrict),
       slots: this.slots,
       isCopyOnly: this.isCopyOnly,
       isShared: this.#definition.isShared?.bind(this.#definition),

@@ -221,10 +221,7 @@ export class KeyCaller implements KeyCallContext {
     for (const slot of slots) {
       if (view.directory.ownerOf(slot) !== undefined) continue;
       const [next = ''] = (findHosted(role) ?? view).rankedFor(slot);
-      const row = view.nodes.get(next);
-      // Skip nodes of earlier releases, which do not know the message and do not throttle takeovers. Their row in the
-      // shared table has no `stance` field.
-      if (row?.stance !== undefined) requestTakeover(next, role, slot);
+      if (view.nodes.has(next)) requestTakeover(next, role, slot);
     }
   }
 

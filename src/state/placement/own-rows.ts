@@ -109,12 +109,9 @@ export class OwnRows {
   }
 }
 
-function isSameStance(
-  { wantsStrict, isFirm, isCopyOnly, isFull, standing }: RoleStance,
-  other: RoleStance | undefined,
-): boolean {
+function isSameStance({ wantsStrict, isFirm, isCopyOnly, isFull, standing }: RoleStance, other: RoleStance): boolean {
   return (
-    wantsStrict === other?.wantsStrict &&
+    wantsStrict === other.wantsStrict &&
     isFirm === other.isFirm &&
     isCopyOnly === other.isCopyOnly &&
     isFull === other.isFull &&

@@ -10,17 +10,15 @@
  *                       present if the node measures that
  *     sync              varint milliseconds that its fsyncs take; present if that is long
  *     role NAME         u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict,
- *                       [u8 1 if its disk fails], [stance: u8 flags, u8 standing]
- *                       flags: 1 requests strict, 2 firm, 4 only holds replicas, 8 settled, 16 its store is full
+ *                       u8 1 if its disk fails, and the stance: u8 flags, u8 standing
+ *                       flags: 1 requests strict, 2 firm, 4 only holds replicas, 16 its store is full
  *     owned PART NAME   for each of 256 slots from PART * 256 on: varint counter of its term, 0 if not owned
  *     successor NAME    empty; the node is shutting down, and needs another node in the role
  *     methods NAME      varint hash of each of `PlacementRole.methods`
- *
- * Earlier releases neither write nor read `degraded`, `sync`, `successor` and `methods`. Version 0.3.0 does not know
- * `cpu`, and ignores the value of `degraded`.
  */
 import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.ts';
 import { hashText } from '../../base/hash.ts';
+import { settledRoleFlagOf040 } from '../../host/upgrade-from-0.4.ts';
 import { type Standing, standings } from './machine/record-union.ts';
 
 /** The row that is present while a node is degraded, see `DegradedNodes`. */
@@ -52,14 +50,10 @@ export interface RoleRow {
   readonly strict: boolean;
   /** True while the node's disk fails to store anything. */
   readonly isFailing?: boolean;
-  /** Missing on nodes of earlier releases, which always use two replicas and cannot change `strict`. */
-  readonly stance?: RoleStance;
+  readonly stance: RoleStance;
 }
 
-/**
- * The extension of a `RoleRow`: the mode that the node requests, and its further status. `RoleRow.strict` is the mode
- * in effect.
- */
+/** The mode that a node requests, and its further status. `RoleRow.strict` is the mode in effect. */
 export interface RoleStance {
   readonly wantsStrict: boolean;
   /**
@@ -135,23 +129,12 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.varint(slots);
   writer.u8(copies);
   writer.varint(format);
-  // Publish a settled replica-only node as `new`, with the real phase in flag 8. A node of an earlier release does not
-  // know replica-only nodes: it would wait for a settled one to take slots, but assigns none to a new one.
-  const isSettledShownAsNew = stance?.isCopyOnly === true && phase === 'settled';
-  writer.u8(phases.indexOf(isSettledShownAsNew ? 'new' : phase));
+  writer.u8(phases.indexOf(phase));
   writer.u8(strict ? 1 : 0);
-  if (isFailing === true || stance !== undefined) writer.u8(isFailing === true ? 1 : 0);
-  if (stance !== undefined) {
-    const flags = [
-      stance.wantsStrict,
-      stance.isFirm,
-      stance.isCopyOnly === true,
-      isSettledShownAsNew,
-      stance.isFull === true,
-    ];
-    writer.u8(flags.reduce((sum, isSet, bit) => (isSet ? sum | (1 << bit) : sum), 0));
-    writer.u8(standings.indexOf(stance.standing));
-  }
+  writer.u8(isFailing === true ? 1 : 0);
+  const { wantsStrict, isFirm, isCopyOnly, isFull, standing } = stance;
+  writer.u8((wantsStrict ? 1 : 0) | (isFirm ? 2 : 0) | (isCopyOnly === true ? 4 : 0) | (isFull === true ? 16 : 0));
+  writer.u8(standings.indexOf(standing));
   return writer.take();
 }
 
@@ -162,23 +145,20 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const row = { slots: reader.varint(), copies: reader.u8(), format: reader.varint() };
   const phase = phases[reader.u8()];
   const strict = reader.u8() === 1;
-  if (!reader.ok || version !== rowVersion || phase === undefined || !isValidSlotCount(row.slots)) return undefined;
-  const isFailing = reader.remaining > 0 && reader.u8() === 1;
-  // The bytes after `strict` are optional, because earlier releases do not write them. The flags are listed at the top
-  // of this file.
-  if (reader.remaining < 2) return { ...row, phase, strict, isFailing };
+  const isFailing = reader.u8() === 1;
+  // The flags are listed at the top of this file.
   const flags = reader.u8();
   const standing = standings[reader.u8()] ?? 'unknown';
-  const isFull = (flags & 16) !== 0;
-  const stance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing, ...(isFull && { isFull }) };
-  if ((flags & 4) === 0) return { ...row, phase, strict, isFailing, stance };
-  return {
-    ...row,
-    phase: (flags & 8) === 0 ? phase : 'settled',
-    strict,
-    isFailing,
-    stance: { ...stance, isCopyOnly: true },
+  if (!reader.ok || version !== rowVersion || phase === undefined || !isValidSlotCount(row.slots)) return undefined;
+  const [isCopyOnly, isFull] = [(flags & 4) !== 0, (flags & 16) !== 0];
+  const stance = {
+    wantsStrict: (flags & 1) !== 0,
+    isFirm: (flags & 2) !== 0,
+    standing,
+    ...(isCopyOnly && { isCopyOnly }),
+    ...(isFull && { isFull }),
   };
+  return { ...row, phase: (flags & settledRoleFlagOf040) === 0 ? phase : 'settled', strict, isFailing, stance };
 }
 
 /** True if a role may have this number of slots: a power of two up to `slotsMax`. */

@@ -1,13 +1,11 @@
 import type { MonotonicMs } from '../../base/clock.ts';
 import type { NodeId } from '../../base/ids.ts';
-import type { Links } from '../../cluster/link/api.ts';
 import type { Membership } from '../../cluster/membership/api.ts';
 import type { SharedTable } from '../../cluster/table/api.ts';
-import { nodeRowKey, placementCapability, takesPart } from '../../host/placement-node-row.ts';
+import { nodeRowKey, takesPart } from '../../host/placement-node-row.ts';
 
 export interface PresentNodesDeps {
   readonly membership: Membership;
-  readonly links: Links;
   readonly table: SharedTable;
 }
 
@@ -22,8 +20,6 @@ export class PresentNodes {
   readonly #deps: PresentNodesDeps;
   /** The epoch of each present node, by name. A node has a higher one after each restart. */
   readonly #epochs = new Map<string, number>();
-  /** The epochs of members that run a release without placement, by name. */
-  readonly #withoutPlacement = new Map<string, number>();
   /** Since when no other node has been present; `undefined` while one is. `-Infinity` skips the wait of `isReady`. */
   #aloneSince: number | undefined;
   /** Since when the table of at least one member has been missing. */
@@ -88,7 +84,8 @@ export class PresentNodes {
     else this.#aloneSince ??= now;
     if (this.#aloneSince !== undefined && now - this.#aloneSince < aloneMs) return false;
     if (this.#undeterminedMembers.length > 0) {
-      this.#undeterminedMembers = this.#undeterminedMembers.filter((member) => !this.#isParticipationKnown(member));
+      const { table } = this.#deps;
+      this.#undeterminedMembers = this.#undeterminedMembers.filter((member) => !table.rowsOf(member).has(nodeRowKey));
     }
     this.#undeterminedSince = this.#undeterminedMembers.length === 0 ? undefined : (this.#undeterminedSince ?? now);
     // Stop waiting after `memberTableWaitMs`. If the table is missing only because this node has no link to the member,
@@ -116,15 +113,6 @@ export class PresentNodes {
     const { membership } = this.#deps;
     // With a static member list, epoch 0 marks a member that no node has reached yet.
     return membership.members().filter(({ name, epoch }) => name !== membership.self.name && epoch > 0);
-  }
-
-  #isParticipationKnown(member: NodeId): boolean {
-    const { table, links } = this.#deps;
-    if (table.rowsOf(member).has(nodeRowKey) || this.#withoutPlacement.get(member.name) === member.epoch) return true;
-    const peer = links.findLink(member.name)?.peer;
-    if (peer?.epoch !== member.epoch || peer.capabilities.has(placementCapability)) return false;
-    this.#withoutPlacement.set(member.name, member.epoch);
-    return true;
   }
 }
 

@@ -136,7 +136,7 @@ export class RoleHealth {
     };
     if (mismatched.length > 0) {
       raise(
-        `Node ${mismatched.join(' and ')} defines other \`slots\` or \`strict\` than this node, so keys cannot move between them.`,
+        `Node ${mismatched.join(' and ')} defines other \`slots\` than this node, so keys cannot move between them.`,
         'Stop the nodes with the wrong definition.',
       );
     } else if (firstUnreadablePath !== undefined) {

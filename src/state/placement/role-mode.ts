@@ -18,7 +18,7 @@ export interface RoleModeDeps {
  * owners. In the other mode both sides of a partition continue, and are merged later. `HostedRole` ticks this class.
  *
  * Each node publishes a row in a shared table, with the mode that it is in (`strict`) and the mode that its definition
- * requests (`stance.wantsStrict`). A row without `stance` is from an earlier release.
+ * requests (`stance.wantsStrict`).
  *
  * A role keeps its mode until all of its nodes request the other one, so a definition can change node by node. If a
  * non-strict node meets one that has strict records, it becomes strict too.
@@ -107,7 +107,7 @@ export class RoleMode {
     const isStrict = this.ledger !== undefined;
     let allRequestOtherMode = requestsStrict() !== isStrict;
     for (const [node, row] of view.nodes) {
-      if (isStrictRequested(row) === isStrict) {
+      if (row.stance.wantsStrict === isStrict) {
         this.#objectors.set(node, now);
         allRequestOtherMode = false;
       } else this.#objectors.delete(node);
@@ -122,30 +122,22 @@ export class RoleMode {
   }
 
   get #peerRows(): readonly RoleRow[] {
-    const { nodes, mismatched } = this.#deps.view;
-    return [...nodes.values(), ...mismatched.values()].filter((row) => row !== undefined);
+    return [...this.#deps.view.nodes.values()];
   }
 
   /** True if another node neither is strict nor requests it. */
   get #isAnyPeerAgainstStrict(): boolean {
-    return this.#peerRows.some((row) => !row.strict && !isStrictRequested(row));
+    return this.#peerRows.some((row) => !row.strict && !row.stance.wantsStrict);
   }
 
-  /**
-   * True if another node holds strict records, so that this node must be strict too. False while a non-strict node runs
-   * an earlier release, which cannot change its mode.
-   */
+  /** True if another node holds strict records, so that this node must be strict too. */
   get #mustBeStrict(): boolean {
     const rows = this.#peerRows;
-    if (rows.some(({ strict, stance }) => !strict && stance === undefined)) return false;
     // Strict mode has ended and no node wants it back, so rows that still say `strict` are only outdated.
-    if (this.#hasStrictModeEnded && !this.#deps.requestsStrict() && !rows.some(isStrictRequested)) return false;
-    return rows.some(({ strict, stance }) => strict && (stance?.isFirm ?? true));
+    const isRequested = this.#deps.requestsStrict() || rows.some(({ stance }) => stance.wantsStrict);
+    if (this.#hasStrictModeEnded && !isRequested) return false;
+    return rows.some(({ strict, stance }) => strict && stance.isFirm);
   }
-}
-
-function isStrictRequested({ strict, stance }: RoleRow): boolean {
-  return stance?.wantsStrict ?? strict;
 }
 
 const objectionMs = 300_000;

@@ -63,8 +63,6 @@ export class RolePhases {
    * - `isAvoided` is true: it is degraded (slow or recently cut off), and the others can do without it.
    * - The role is strict, that is, records its owners in the registry (`ledger`), and this node has no registry
    *   session.
-   *
-   * These cases have no phase of their own, because nodes of earlier releases already rank `new` last.
    */
   nextPhase(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger } = this.#context;

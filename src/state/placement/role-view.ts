@@ -17,28 +17,15 @@ export class RoleView {
   /** The other nodes that have joined the role with the same number of slots. */
   readonly nodes: Map<string, RoleRow> = new Map();
   /**
-   * Nodes whose definition of the role is incompatible. They joined at the same moment as this one, or in a partition.
-   * The value is the node's row if it differs only in `strict`.
+   * Nodes that give the role another number of slots, or whose row is unreadable. They joined at the same moment as
+   * this one, or in a partition.
    */
-  readonly mismatched: Map<string, RoleRow | undefined> = new Map();
-  /**
-   * Whether the role is now *strict* on this node, that is, records its owners in the registry; `undefined` until this
-   * node has joined.
-   */
-  strict: boolean | undefined;
+  readonly mismatched: Set<string> = new Set();
 
   constructor(name: string, slots: number) {
     this.name = name;
     this.slots = slots;
     this.directory = new OwnerDirectory(slots);
-  }
-
-  /** Sets the mode of this node, which decides which nodes of earlier releases are compatible. */
-  setStrict(strict: boolean, table: SharedTable): void {
-    this.strict = strict;
-    for (const node of table.nodes()) {
-      if (this.nodes.has(node.name) || this.mismatched.has(node.name)) this.load(node, table);
-    }
   }
 
   /** Loads all of a node's rows for this role. */
@@ -51,19 +38,16 @@ export class RoleView {
     }
   }
 
-  /**
-   * Applies a node's row for the role; `undefined` if the row was removed. A node is compatible if it has as many
-   * slots, and either has the same mode or can switch modes. Only releases that can switch write the `stance` field.
-   */
+  /** Applies a node's row for the role; `undefined` if the row was removed. */
   setNode(node: string, value: Uint8Array | undefined): void {
     const row = value === undefined ? undefined : readRoleRow(value);
-    if (row?.slots === this.slots && (row.stance !== undefined || row.strict === (this.strict ?? row.strict))) {
+    if (row?.slots === this.slots) {
       this.nodes.set(node, row);
       this.mismatched.delete(node);
       return;
     }
     this.remove(node);
-    if (value !== undefined) this.mismatched.set(node, row?.slots === this.slots ? row : undefined);
+    if (value !== undefined) this.mismatched.add(node);
   }
 
   /** Applies the row that says which of `slotsPerRow` slots a node owns. `part` is the index of that row. */
@@ -74,7 +58,7 @@ export class RoleView {
   /** The order in which the other nodes should own a slot. */
   rankedFor(slot: number): readonly string[] {
     const eligible = [...this.nodes].filter(
-      ([, { phase, stance }]) => phase !== 'leaving' && stance?.isCopyOnly !== true,
+      ([, { phase, stance }]) => phase !== 'leaving' && stance.isCopyOnly !== true,
     );
     const ranking = new Ranking(
       eligible.map(([name, { phase }]) => ({ name, host: '', isSettled: phase === 'settled' })),

@@ -8,7 +8,7 @@ import { EmbeddedBackend } from './embedded/embedded-backend.ts';
 import { acceptOverLink, dialOverLinks } from './embedded/link-channel.ts';
 import { RegistryServer } from './embedded/registry-server.ts';
 import { checkRegistrySize, compareVoters } from './embedded/voter-warnings.ts';
-import type { Link, StreamAcceptor } from '../../cluster/link/api.ts';
+import type { StreamAcceptor } from '../../cluster/link/api.ts';
 import type { RegistryProvider } from './api/registry-backend.ts';
 import type { Secrets } from '../../base/secrets.ts';
 import type { Membership } from '../../cluster/membership/api.ts';
@@ -16,7 +16,6 @@ import type { SharedTable } from '../../cluster/table/api.ts';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.ts';
 import type { RegistryHostOptions, Voters } from './node-registry.ts';
 import { type Concern, healthOf } from '../../host/node-health.ts';
-import { exemptCommitsCapability, findMembersWithout, findStoringMembers } from '../../host/member-traits.ts';
 import { dataKeysOf } from '../../host/node-data-keys.ts';
 import { noteOpening } from '../../host/readiness.ts';
 import type { FeatureHost } from '../../host/feature.ts';
@@ -54,20 +53,6 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   const { voters: firstVoters, acceptDamage } = options.registry;
   const voterRows = new VoterRows(parts.registryTable, logger);
   const createId = (): string => createRegistryId(secrets);
-  // Whether the node at each address could read exempt commits when it was last dialed. A node that has gone silent
-  // keeps its entry, because it cannot be downgraded with its data.
-  const readsExemptCommits = new Map<string, boolean>();
-  const dialLink = async (address: string): Promise<Link> => {
-    const link = await parts.links.direct.dial(address);
-    readsExemptCommits.set(address, link.peer.capabilities.has(exemptCommitsCapability));
-    return link;
-  };
-  const canReadExemptCommits = (addresses: readonly string[]): boolean => {
-    // A member with a data directory can be made a voter at any time, and then gets the log.
-    const legacy = findMembersWithout(parts, exemptCommitsCapability, 'capable');
-    if (legacy.length > 0 && findStoringMembers(parts).some((name) => legacy.includes(name))) return false;
-    return addresses.every((address) => readsExemptCommits.get(address) === true);
-  };
   const server = new RegistryServer(
     {
       nodeName: options.name,
@@ -80,9 +65,8 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       acceptCorruption: acceptDamage,
       createId,
       random: random.fork('registry'),
-      dial: dialOverLinks(clock, dialLink),
+      dial: dialOverLinks(clock, (address) => parts.links.direct.dial(address)),
       announcedVoters: () => voterRows.addresses(),
-      canReadExemptCommits,
       snapshotBytes: 0x80_0000,
     },
     (status) => voterRows.announce(status),

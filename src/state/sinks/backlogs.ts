@@ -25,11 +25,6 @@ export interface BacklogsDeps {
    * states.
    */
   readonly waitForAllNodes: () => Promise<void>;
-  /**
-   * Returns false while a member runs an older release without backlogs, whose reports would overtake those in a
-   * backlog.
-   */
-  readonly isSupportedByAll: () => boolean;
   /** Delivers events to the nodes of a sink, and resolves with those that were not accepted. Never rejects. */
   readonly deliver: (id: string, events: readonly BacklogEvent[]) => Promise<UnacceptedEvents>;
   /** Describes why a sink accepts no events, or returns `undefined` if no node runs it. */
@@ -114,13 +109,11 @@ export class Backlogs {
 
   /** Opens a backlog for a sink, if the sink supports one. */
   open(id: string): void {
-    const { list, streams, isSupportedByAll, clock, logger } = this.#deps;
+    const { list, streams, clock, logger } = this.#deps;
     const stream = sinkIdToBacklog(id);
     if (this.#opening.has(id) || (list.backlogs.has(id) && streams.has(stream))) return;
     const entries = Array.from(list.entriesOf(id), ([, entry]) => entry);
-    if (entries.length === 0 || !entries.every(({ takesBacklog }) => takesBacklog === true) || !isSupportedByAll()) {
-      return;
-    }
+    if (entries.length === 0 || !entries.every(({ takesBacklog }) => takesBacklog === true)) return;
     // The stream must exist before the key tells other nodes to use it. Logs call a sink a `taker`.
     this.#opening.add(id);
     void streams

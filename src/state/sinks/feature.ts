@@ -11,7 +11,7 @@ import { detectMissingReplication } from './api/missing-replication.ts';
  * as soon as another member has replication.
  */
 export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
-  // Earlier releases call sinks takers. Names that are stored or sent keep that word.
+  // Names that are stored or sent call a sink a `taker`.
   name: 'takers',
   uses: [registry],
   stops: 'last',

@@ -48,12 +48,12 @@ import { Listeners, type Unlisten } from '../../base/listeners.ts';
 import { onGrid } from '../../base/time/grid.ts';
 import { sleep } from '../../base/time/waiting.ts';
 import type { PublishOptions } from '../../cluster/bus/api.ts';
-import { byTag, findMissingCapability } from '../../host/capabilities.ts';
 import { healthOf } from '../../host/node-health.ts';
 import { replicationOptionOf } from '../../host/replication-factor.ts';
 import { dataOwnersOf } from '../../host/data-owners.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { addReadinessCheck } from '../../host/readiness.ts';
+import { tagsFor040 } from '../../host/upgrade-from-0.4.ts';
 import { bytesToHex } from '../../io/storage/machine/log-id.ts';
 import type { Registry } from '../registry/api.ts';
 import { watchLostNodes } from '../registry/api/lost-nodes.ts';
@@ -85,7 +85,7 @@ import { SinkPublisher } from './sink-publisher.ts';
 import type { StuckDiagnosis } from './sink-queue.ts';
 import { SinkReceiver } from './sink-receiver.ts';
 import { SinkSender, type StreamAccess } from './sink-sender.ts';
-import { backlogsTag, type SinksClient, sinksContract } from './sinks-contract.ts';
+import { type SinksClient, sinksContract } from './sinks-contract.ts';
 
 /**
  * The lifecycle of `NodeSinks`.
@@ -191,7 +191,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
         takeBatch: ({ taker: sink, events }) => this.#receiver.receiveBatch(sink, events),
         refresh: () => this.#list.check(),
       },
-      { id: 'node', tags: { [backlogsTag]: '1' } },
+      { id: 'node', tags: tagsFor040.sinks },
     );
     this.#loadSavedList();
     if (this.#isReplicated) {
@@ -229,8 +229,6 @@ export class NodeSinks implements Sinks, SinkDirectory {
       logger,
       health: healthOf(host),
       waitForAllNodes: () => this.#waitForAllNodes(),
-      isSupportedByAll: () =>
-        findMissingCapability(host.clusterParts.rpc.instances(sinksContract), byTag(backlogsTag)).length === 0,
       deliver: (id, events) => this.#sender.sendBatch(id, events),
       diagnose: (id) => {
         const sink = this.#list.newest.get(id);

@@ -8,9 +8,6 @@ export interface UnacceptedEvents {
   readonly cause: string | undefined;
 }
 
-/** The service tag of nodes that support backlogs, the streams that store the events of a stuck rule or bridge. */
-export const backlogsTag = 'backlogs';
-
 /**
  * The internal service with which nodes deliver events to each other's *sinks*: the rules and bridges that must have a
  * report before it is acknowledged. On the wire, a sink is called a `taker`, and is named by an id such as `rule hot`.
@@ -20,8 +17,7 @@ export const sinksContract = defineService('scalebus.takers', {
   methods: {
     /**
      * Delivers an event to a bridge or rule of this node. With `readsBusy`, the response can be the message of an
-     * `overloaded` error, which means that the sink has not accepted the event. Older releases neither set nor read
-     * that field.
+     * `overloaded` error, which means that the sink has not accepted the event.
      */
     take: call<{ readonly taker: string; readonly event: SinkEvent; readonly readsBusy?: true }, string | undefined>(),
     /** Delivers a batch of events from a backlog. */

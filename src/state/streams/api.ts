@@ -27,26 +27,15 @@ export interface Streams {
    * Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the
    * leader is needed and is down; with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap
    * of the leader has no capacity for a new stream. `partitions` or `keyLevels` that differ from the existing stream
-   * are `invalid-options`. New partitions are `incompatible` while a member has an earlier release.
+   * are `invalid-options`. New partitions are `incompatible` on an edge.
    */
-  define(
-    name: string,
-    definition?: StreamSettings,
-    options?: {
-      /**
-       * Rejects with `incompatible` if the stream has another definition. Differing `copies` and `strict` are not an
-       * error, but change the stream, as in `update`. @defaultValue false
-       */
-      readonly exact?: boolean;
-    },
-  ): Promise<EventStream>;
+  define(name: string, definition?: StreamSettings): Promise<EventStream>;
   /**
    * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a
    * restart of its leader. Rejects with `not-found`.
    *
-   * `copies`, `strict`, `partitions` and `keyLevels` keep their values if they are omitted. `copies` and `strict`
-   * cannot change while a node has an earlier release (`incompatible`). `partitions` and `keyLevels` can never change
-   * (`invalid-options`).
+   * `copies`, `strict`, `partitions` and `keyLevels` keep their values if they are omitted. `partitions` and
+   * `keyLevels` can never change (`invalid-options`).
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
   /**

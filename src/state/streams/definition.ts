@@ -167,7 +167,15 @@ function findFileBytes({ bytes, eventsPerTopic, untilAcknowledged }: Partial<Str
 
 /** Formats a value for an error message, or for a comparison. */
 export function formatValue(value: unknown): string {
-  if (value === undefined) return 'not set';
-  // Earlier versions have stored `topics: null` for a source with all topics.
-  return JSON.stringify(value, (name, part: unknown) => (name === 'topics' ? (part ?? undefined) : part));
+  return value === undefined ? 'not set' : JSON.stringify(value);
+}
+
+/**
+ * Decodes a definition that was stored on this node or on another one. An earlier release stored `topics: null` for a
+ * source with all topics.
+ */
+export function fromStoredDefinition(stored: StreamDefinition): StreamDefinition {
+  if (stored.sources === undefined) return stored;
+  const sources = stored.sources.map((source) => withoutUndefined({ ...source, topics: source.topics ?? undefined }));
+  return { ...stored, sources };
 }

@@ -55,7 +55,7 @@ async function fetchReplicas({ rpc }: FeatureHost, streams: readonly string[]): 
     }
   };
   // The list must work in a cluster that is in trouble, so it uses the responses that it gets.
-  await Promise.allSettled(nodesOf(rpc, streamContract, 'measureFiles').map(fetch));
+  await Promise.allSettled(nodesOf(rpc, streamContract).map(fetch));
   return replicas;
 }
 

@@ -14,8 +14,7 @@ const pollIntervalMs = 1000;
  *
  * A stream's leader normally registers (*claims*) it, but only if that node has replication (the option `copies`).
  * While an operator turns replication on node by node, the nodes that already have it would thus acknowledge reports
- * without waiting for the streams of the others. So they register those streams here. They skip leaders of older
- * releases, which would store each report twice.
+ * without waiting for the streams of the others. So they register those streams here.
  *
  * `directory` is this node's table of all streams, with the leader (`home`) of each.
  */
@@ -101,9 +100,9 @@ export class ForeignSinks {
       return;
     }
     const leader = this.#directory.dataNodes().find((node) => node.name === location?.home);
-    // Do not register the stream if its leader has an older release (`isCurrent` is false), or has replication and so
-    // registers it itself. `release` leaves an existing entry in the registry.
-    if (leader?.isCurrent !== true || leader.copies !== undefined) {
+    // Do not register the stream if its leader offers no data directory, or has replication and so registers it itself.
+    // `release` leaves an existing entry in the registry.
+    if (leader === undefined || leader.copies !== undefined) {
       claimed?.claim.release();
       this.#claims.delete(name);
       return;

@@ -309,7 +309,7 @@ export class HostedStream {
    * `earlier` records how far the consumer got with each former set of topics.
    */
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
-    const { consumer: name, takesTurns = false } = request;
+    const { consumer: name } = request;
     await this.consumer(request);
     const addedStart = await this.#findAddedStart(request);
     if (this.#endError !== undefined) throw this.#endError;
@@ -336,7 +336,7 @@ export class HostedStream {
       const fields = { stream: this.leader.name, consumer: name, topics: formatValue(requested.patterns) };
       this.#parts.logger.warn("a program without topics gets only those of its consumer; give '/**' for all", fields);
     }
-    return this.findConsumer(name).join(sink, requested, takesTurns);
+    return this.findConsumer(name).join(sink, requested);
   }
 
   /** Creates a consumer that was created on the other side of a network partition, unless it exists here too. */

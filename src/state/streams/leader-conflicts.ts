@@ -149,7 +149,7 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   // already has its older records.
   const { id, lives } = await target.sourceInfo(name);
   // `lives` are the generations of the other log, one for each opening. The logs are equal until these diverge.
-  const firstDivergent = id === log.id && lives !== undefined ? findGenerationFork(stream.generations(), lives) : 1;
+  const firstDivergent = id === log.id ? findGenerationFork(stream.generations(), lives) : 1;
   const source = local.readRetired(name, Math.min(Math.max(from, firstDivergent), log.next));
   try {
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {

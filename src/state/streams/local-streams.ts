@@ -12,12 +12,10 @@ import type { ReplicatedStorage, LocalStreamsParts, ReplicatedStreamManager } fr
 import { type AppendDeadLetter, HostedStream } from './hosted-stream.ts';
 import {
   awaitsStrict,
-  checkChangeable,
   inherit,
   inheritReplicasOnly,
   isBelowDefault,
   isInherited,
-  hasSameReplication,
   partitionOf,
   resolveReplication,
   withoutReplication,
@@ -288,7 +286,7 @@ export class LocalStreams implements StreamHost {
 
   async #createNew(name: string, definition: StreamDefinition): Promise<void> {
     const { store, isStarting } = this.#parts;
-    // A removal by an older release, or corruption, may have left consumers behind.
+    // The state store may still have consumers of a removed stream of this name, for example after corruption.
     if (!this.#hasRecords(name) && isStarting?.() !== true) store.write(listStateDeletions(store, name));
     if (
       this.#replicated !== undefined &&
@@ -356,7 +354,6 @@ export class LocalStreams implements StreamHost {
   async #change(name: string, definition: StreamDefinition): Promise<void> {
     const stream = this.#requireOpen(name);
     if (formatValue(definition) === formatValue(stream.definition)) return;
-    if (!hasSameReplication(definition, stream.definition)) checkChangeable(name, this.#parts.directory.dataNodes());
     this.owners?.noteChange(name, stream.definition, definition);
     await this.#reopenRecording(name, stream, definition);
     const updated = this.#requireOpen(name);
@@ -523,7 +520,6 @@ export class LocalStreams implements StreamHost {
 
   async info(name: string): Promise<StreamInfo> {
     if (!this.#streams.has(name) && [...this.#creationIntents].some((intent) => intent.name === name)) {
-      // Older releases ignore `details`. They still wait, because `unavailable` tells them that the stream may be here.
       const details = { isCreating: true };
       throw new ClusterError('unavailable', `node ${this.#parts.self} is about to create stream ${name}`, { details });
     }

@@ -55,7 +55,7 @@ import { mergeSources } from './reading/merge-sources.ts';
 import { ReadingCapacity } from './reading/reading-capacity.ts';
 import { NodeStream } from './node-stream.ts';
 import { PartitionedStream } from './partitions/partitioned-stream.ts';
-import { chooseFirstLeader, PartitionedStreams, type PartitionParts } from './partitions/partitioned-streams.ts';
+import { chooseFirstLeader, PartitionedStreams } from './partitions/partitioned-streams.ts';
 import type { LocalStreamsParts, NodeStreamParts } from './stream-context.ts';
 import type { StreamDirectory } from './stream-directory.ts';
 import type { StreamHost } from './stream-host.ts';
@@ -63,8 +63,7 @@ import type { StreamHost } from './stream-host.ts';
 export interface NodeStreamsParts
   extends
     Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isUnresponsive' | 'versionMismatches'>,
-    Pick<LocalStreamsParts, 'defaultReplicationFactor' | 'owners'>,
-    Pick<PartitionParts, 'findOutdatedMember'> {
+    Pick<LocalStreamsParts, 'defaultReplicationFactor' | 'owners'> {
   readonly self: string;
   /** The name of this node as an edge, a remote site that uploads to a central hub. `undefined` on other nodes. */
   readonly edge: string | undefined;
@@ -262,19 +261,29 @@ export class NodeStreams implements Streams {
     await this.#parts.local?.stop();
   }
 
-  async define(name: string, definition: StreamSettings = {}, options: { exact?: boolean } = {}): Promise<EventStream> {
-    checkOptionNames(options, new Set(['exact']), 'streams.define');
-    const { exact = false } = options;
+  async define(name: string, definition: StreamSettings = {}): Promise<EventStream> {
     try {
       if (await this.defineIfAbsent(name, definition)) return this.#getHandle(name);
     } catch (error) {
       // Another version of the program may have created the stream a moment ago.
-      if (exact || readField(error, 'code') !== 'incompatible' || !(await this.#waitForPlace(name))) throw error;
+      if (readField(error, 'code') !== 'incompatible' || !(await this.#waitForPlace(name))) throw error;
     }
     // The stream exists with another definition, so change each of its partitions. `info` shows the definition of the
     // first one, so that one changes last.
     for (const [partName, partDefinition] of this.partitions.split(name, readDefinition(definition)).toReversed()) {
-      await (exact ? this.#change(partName, partDefinition) : this.#raiseDefinition(partName, partDefinition));
+      await this.#raiseDefinition(partName, partDefinition);
+    }
+    return this.#getHandle(name);
+  }
+
+  /**
+   * Like `define`, but never merges. It applies `copies` and `strict` as `update` does, and rejects other differences
+   * with `incompatible`.
+   */
+  async defineExactly(name: string, definition: StreamSettings = {}): Promise<EventStream> {
+    if (await this.defineIfAbsent(name, definition)) return this.#getHandle(name);
+    for (const [partName, partDefinition] of this.partitions.split(name, readDefinition(definition)).toReversed()) {
+      await this.#change(partName, partDefinition);
     }
     return this.#getHandle(name);
   }
@@ -304,14 +313,11 @@ export class NodeStreams implements Streams {
     const fields = listDifferingFields(resolved, requested).join(', ');
     // Warn only once for a partitioned stream.
     if (fields === '' || (partitionOf(current)?.index ?? 0) > 0) return;
-    logger.warn(
-      'a stream keeps other values than this program defines: call streams.update to change them, or define it with { exact: true }',
-      {
-        stream: name,
-        fields,
-        definition: formatValue(toPublicDefinition(resolved)),
-      },
-    );
+    logger.warn('a stream keeps other values than this program defines: call streams.update to change them', {
+      stream: name,
+      fields,
+      definition: formatValue(toPublicDefinition(resolved)),
+    });
   }
 
   /**
@@ -379,12 +385,6 @@ export class NodeStreams implements Streams {
   /** Sends a new definition to the leader. With `onlyRaises`, the leader lowers no setting. */
   async #change(name: string, definition: StreamDefinition, onlyRaises = false): Promise<void> {
     const { directory, clock } = this.#parts;
-    const place = directory.find(name);
-    // A leader of an older release accepts only complete definitions.
-    const isOlderLeader = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
-    const sent = isOlderLeader
-      ? resolveReplication(definition, { existing: place?.definition, defaultReplicas: undefined })
-      : definition;
     const untilMs = clock.now() + replicaWaitMs;
     // Retry, because programs that start together request the same change, and the stream is closed while one of them
     // runs.
@@ -393,7 +393,7 @@ export class NodeStreams implements Streams {
       return isClosed && !this.#isStopped ? 'unknown' : 'final';
     };
     const plan = { budget: 'streams', pause: pollIntervalMs, untilMs, isIdempotent: true, classify };
-    return retry(clock, plan, () => this.hostOf(name).update(name, sent, onlyRaises));
+    return retry(clock, plan, () => this.hostOf(name).update(name, definition, onlyRaises));
   }
 
   /** Returns the streams that collect any of the streams that an edge offers. */

@@ -300,10 +300,7 @@ export const operations = [
   }),
 ];
 
-/**
- * Rejects the streams that store files, because the permission for streams does not cover files. The node that receives
- * the request checks this, because the node that executes it may have an older release.
- */
+/** Rejects the streams that store files, because the permission for streams does not cover files. */
 function rejectFileStreams<Input>(input: Input): Input {
   const named = [input, ...listIn(readField(input, 'definition'), 'sources')];
   if (named.some((one) => isFileStream(readField(one, 'stream')))) throw createFileStreamRefusal();

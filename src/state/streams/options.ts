@@ -37,6 +37,7 @@ export const sourceFields = fields({
    */
   edge: text({ pattern: /^(?:\*|\w[\w.-]{0,99})$/, expected: `${streamName.expected}, or *` }),
   /** Only events on these patterns. @defaultValue all */
+  // Stored resources may have `null` here.
   topics: having(patterns, { takesNull: true }),
 });
 
@@ -133,16 +134,10 @@ export const consumerFields = fields({
   deadLetter: text(streamName),
   /** Maximum number of events being handled at the same time, across all programs that share the consumer. */
   inFlightMax: count({ defaultValue: 1000, max: 100_000 }),
-  /** The older name of `retry.attempts`. */
-  attemptsMax: count({ max: 1_000_000, isOld: true }),
-  /** The older name of `retry.backoff`. */
-  retryMs: duration({ max: '1d', isOld: true }),
-  /** The older name of `retry.backoffMax`. */
-  retryMaxMs: duration({ max: 2_000_000_000, isOld: true }),
 });
 
 /**
  * Options of a consumer. They are stored with the consumer, and new options replace them once no running program uses
  * the old ones.
  */
-export interface ConsumerOptions extends Omit<Given<typeof consumerFields>, 'retryMax'> {}
+export interface ConsumerOptions extends Given<typeof consumerFields> {}

@@ -2,6 +2,7 @@ import { type CallerRetries, retriedByCaller, singleAttempt } from '../../cluste
 import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.ts';
 import { markAsMayHaveRun, ClusterError, isErrorCode, withoutCode } from '../../base/errors.ts';
 import { isFailover } from '../../base/failures.ts';
+import { consumerJoinFor040 } from '../../host/upgrade-from-0.4.ts';
 import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.ts';
 import { packRecords } from './machine/packed-records.ts';
 import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.ts';
@@ -30,11 +31,6 @@ const chunksAhead = 2;
  * many events, whose number the member limits separately with `request`.
  */
 const messagesAhead = 64;
-/**
- * Number of appends that use the old, unpacked format after a leader has ignored packed records. Packing is then tried
- * again, because the leader may have been upgraded.
- */
-const unpackedFallbackCalls = 1000;
 
 /**
  * The RPC client for the streams that another node leads. `NodeStreams` has one for each such node, and uses it through
@@ -43,7 +39,6 @@ const unpackedFallbackCalls = 1000;
 export class RemoteStreams implements StreamHost {
   readonly #client: ServiceClient<StreamMethods>;
   readonly #node: string;
-  #unpackedCallsLeft = 0;
 
   constructor(client: ServiceClient<StreamMethods>, node: string) {
     this.#client = client;
@@ -66,21 +61,17 @@ export class RemoteStreams implements StreamHost {
   ): Promise<readonly AppendResult[]> {
     const options = { node: this.#node, [retriedByCaller]: isRetried };
     // Packing gains nothing for a single record, which may also be too large to copy once more.
-    if (records.length > 1 && this.#unpackedCallsLeft === 0) {
-      const packed = packRecords(records);
-      const results = await this.#mapMissingService(
-        this.#client.append({ stream, records: [], packed, beatOf, isBrief }, options),
-      );
-      const [firstResult] = results;
-      const isSharedReceipt =
-        isBrief === true && results.length === 1 && firstResult !== undefined && 'sequence' in firstResult;
-      if (isSharedReceipt) return records.map(() => firstResult);
-      if (results.length > 0) return results.map(toResult);
-      // No results: the leader has an older release, which ignores `packed` and saw an empty batch.
-      this.#unpackedCallsLeft = unpackedFallbackCalls;
-    }
-    this.#unpackedCallsLeft = Math.max(0, this.#unpackedCallsLeft - 1);
-    return (await this.#mapMissingService(this.#client.append({ stream, records, beatOf }, options))).map(toResult);
+    const request =
+      records.length > 1
+        ? { stream, records: [], packed: packRecords(records), beatOf, isBrief }
+        : { stream, records, beatOf };
+    const results = await this.#mapMissingService(this.#client.append(request, options));
+    const [firstResult] = results;
+    const isSharedReceipt =
+      isBrief === true && results.length === 1 && firstResult !== undefined && 'sequence' in firstResult;
+    if (isSharedReceipt) return records.map(() => firstResult);
+    if (results.length === records.length) return results.map(toResult);
+    throw new ClusterError('protocol', `node ${this.#node} could not read the records for stream ${stream}`);
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {
@@ -91,7 +82,7 @@ export class RemoteStreams implements StreamHost {
 
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
     const member = new RemoteMember(sink);
-    member.send({ kind: 'join', request });
+    member.send({ kind: 'join', request: { ...request, ...consumerJoinFor040 } });
     const options = { node: this.#node, credit: messagesAhead, ...singleAttempt };
     await this.#mapMissingService(member.run(this.#client.consume(member.messages, options)));
     return member;
@@ -115,8 +106,11 @@ export class RemoteStreams implements StreamHost {
     return this.#mapMissingService(this.#client.info({ stream }, { node: this.#node }));
   }
 
-  sourceInfo(stream: string, retries?: CallerRetries): Promise<SourceInfo> {
-    return this.#mapMissingService(this.#client.info({ stream, withLives: true }, { node: this.#node, ...retries }));
+  async sourceInfo(stream: string, retries?: CallerRetries): Promise<SourceInfo> {
+    const options = { node: this.#node, ...retries };
+    const info = await this.#mapMissingService(this.#client.info({ stream, withLives: true }, options));
+    if ('lives' in info) return info;
+    throw new ClusterError('protocol', `node ${this.#node} has sent no generations of stream ${stream}`);
   }
 
   acknowledge(request: ConsumerRequest, upTo: number, retries?: CallerRetries): Promise<void> {

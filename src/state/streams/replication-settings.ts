@@ -5,11 +5,9 @@
  * There are two settings. `copies` is the number of replicas, including the leader. `strict` means that the stream
  * never has two leaders, and acknowledges an append only when a follower has it too.
  */
-import { ClusterError } from '../../base/errors.ts';
 import { optionError } from '../../base/option-checks.ts';
 import { withoutUndefined } from '../../base/option-checks.ts';
 import type { Partition } from '../../base/partition.ts';
-import { findMissingCapability } from '../../host/capabilities.ts';
 import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.ts';
 import type { StreamDefinition } from './api.ts';
 
@@ -40,14 +38,9 @@ export function partitionOf(definition: StoredDefinition): StoredPartition | und
   return definition.partition;
 }
 
-/**
- * Another node with a data directory. `copies` is its node option, and `isCurrent` is false for an older release, which
- * supports neither a third replica nor a change of `copies` or `strict`.
- */
-interface OtherNode {
-  readonly name: string;
+/** A node with a data directory. `copies` is its node option. */
+interface StoringNode {
   readonly copies: ReplicationOption | undefined;
-  readonly isCurrent: boolean;
 }
 
 /** The sources of the values that a definition omits. */
@@ -153,15 +146,6 @@ export function toPublicDefinition(definition: StoredDefinition): StreamDefiniti
   return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels }) };
 }
 
-/**
- * Returns the definition that a program of an older release would give for this stream. Such a release supports neither
- * a third replica nor inherited settings.
- */
-export function toLegacyDefinition(definition: StoredDefinition): StreamDefinition {
-  if (isInherited(definition) || definition.copies === 1) return withoutReplication(definition);
-  return definition.copies === 3 ? { ...definition, copies: 2 } : definition;
-}
-
 /** Returns the effective `sync` setting, which is `always` for a strict stream. */
 export function syncOf({ sync = 'always', strict }: StreamDefinition): NonNullable<StreamDefinition['sync']> {
   return strict === true ? 'always' : sync;
@@ -177,21 +161,11 @@ export function findCommonReplicationFactor(
 
 /**
  * Returns the default replication factor of a new stream. A node without a data directory passes no `localNode`, and
- * follows the other nodes. Returns `undefined` while any of them has an older release, which could not hold such
- * replicas.
+ * follows the other nodes.
  */
 export function findDefaultReplicationFactor(
-  localNode: Pick<OtherNode, 'copies'> | undefined,
-  others: readonly OtherNode[],
+  localNode: StoringNode | undefined,
+  others: readonly StoringNode[],
 ): ReplicationFactor | undefined {
-  if (findMissingCapability(others, ({ isCurrent }) => isCurrent).length > 0) return undefined;
   return findCommonReplicationFactor((localNode === undefined ? others : [localNode]).map(({ copies }) => copies));
-}
-
-/** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */
-export function checkChangeable(stream: string, nodes: readonly OtherNode[]): void {
-  const [olderNode] = findMissingCapability(nodes, ({ isCurrent }) => isCurrent);
-  if (olderNode === undefined) return;
-  const text = `copies and strict of stream ${stream} cannot change while node ${olderNode} has an earlier release: update it`;
-  throw new ClusterError('incompatible', text);
 }

@@ -48,7 +48,7 @@ const replicationContract = defineService('scalebus.stream-copies', {
     read: call<RangeRequest, HeldRecords>(),
     check: call<RangeRequest, CheckedRange>(),
     tryDisk: call<DiskRequest>(),
-    drop: call<Removal, DropResponse | undefined>(),
+    drop: call<Removal, DropResponse>(),
     dropLate: call<Removal>(),
   },
 });
@@ -121,8 +121,8 @@ export async function startReplication({
 /**
  * Makes every member publish a marker event on `topic`. A stream that records bus events uses the markers when it
  * changes its leader: the old leader records a member's events up to its marker, and the new leader those after it. The
- * markers are published through the `publish` call of the node service, because every release serves that call. Returns
- * all members, because one that does not respond may still have published its marker.
+ * markers are published through the `publish` call of the node service, because every member serves that call, even one
+ * without streams. Returns all members, because one that does not respond may still have published its marker.
  */
 async function publishMarkers(rpc: RpcManager, topic: string, timeMs: number): Promise<readonly string[]> {
   const value = { level: 'debug', text: 'a stream changes its leader', timeMs };

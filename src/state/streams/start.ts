@@ -4,12 +4,11 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { byHello, findMissingCapability } from '../../host/capabilities.ts';
 import { healthOf } from '../../host/node-health.ts';
 import { replicationFactorOf, replicationOptionOf } from '../../host/replication-factor.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { lagsOf } from '../../host/lags.ts';
-import { findStoringMembers, partitionsCapability } from '../../host/member-traits.ts';
+import { findStoringMembers } from '../../host/member-traits.ts';
 import { countNamedNodes } from '../../host/named-nodes.ts';
 import type { LaneCodec } from '../../io/codec/api.ts';
 import { canGenerate } from '../../io/codec/generate.ts';
@@ -85,8 +84,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
     isStarting: () => isStarting,
   });
   const { local } = streams;
-  // Register the service before opening the logs, which takes time. If a node of an older release called in the
-  // meantime and found no service, it would conclude that the stream it wanted had been removed.
+  // Register the service before opening the logs, which takes time.
   if (local !== undefined) serveStreams(host, streams, local);
   await streams.start();
   const shared = { self, directory, clock, logger, secrets, bus, rpc, membership, registry: host.api(registry) };
@@ -174,11 +172,6 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Repl
   // until the end of this turn of the event loop, so that placement has processed that row first.
   stopRequested.listen(watchRole(host.clusterParts.placementTable, schedulerRole, () => clock.afterTurn(join)));
   return scheduler;
-}
-
-/** Returns a member whose release does not support partitions, if any. */
-function findOutdatedMember({ clusterParts: { membership, links } }: FeatureHost): string | undefined {
-  return findMissingCapability(membership.members(), byHello(links, partitionsCapability, 'capable'))[0];
 }
 
 interface StreamParts {
@@ -273,7 +266,6 @@ function createStreams(
   const otherParts = {
     stopping: host.stopping,
     heapLimitBytes: environment.readHeap?.().limitBytes,
-    findOutdatedMember: () => findOutdatedMember(host),
   };
   const streams = new NodeStreams({
     ...shared,

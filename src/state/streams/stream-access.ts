@@ -5,6 +5,7 @@ import { ClusterError, readField } from '../../base/errors.ts';
 import type {
   AppendOptions,
   AppendReceipt,
+  EventStream,
   ReadOptions,
   StreamDefinition,
   StreamEvent,
@@ -60,8 +61,12 @@ export const streamAccessContract = defineService('scalebus.stream-access', {
  */
 type DeclaredStream = { readonly isBack: boolean };
 
-/** What a node adds to its streams: checks around a removal, and details of those that are unavailable. */
+/**
+ * What a node adds to the public `Streams`: a `define` that never merges, checks around a removal, and details of those
+ * that are unavailable.
+ */
 interface AccessHooks {
+  readonly defineExactly: (stream: string, definition: StreamDefinition) => Promise<EventStream>;
   /** Rejects if the stream is still in use. It is called only if the removal is not confirmed with `yes`. */
   readonly refuseUsed: (stream: string) => Promise<void>;
   readonly findDeclared: (stream: string) => Promise<DeclaredStream | undefined>;
@@ -71,10 +76,10 @@ interface AccessHooks {
 /** Implements `streamAccessContract` with the streams of a node. */
 export function streamAccessHandlers(
   streams: Streams,
-  hooks?: AccessHooks,
+  hooks: AccessHooks,
 ): ServiceHandlers<typeof streamAccessContract.methods> {
   const explain = async (infos: readonly StreamInfo[]): Promise<readonly StreamInfo[]> =>
-    hooks === undefined || infos.every(({ available }) => available) ? infos : hooks.explainUnavailable(infos);
+    infos.every(({ available }) => available) ? infos : hooks.explainUnavailable(infos);
   return {
     list: async () => explain(await streams.list()),
     info: async ({ stream: name }) => {
@@ -83,13 +88,13 @@ export function streamAccessHandlers(
     },
     define: async ({ stream: name, definition }) => {
       checkPatternCount(definition);
-      // Use `exact`, because merged definitions could exceed the limits that each of them was checked against.
-      return (await streams.define(name, definition, { exact: true })).info();
+      // Do not merge, because merged definitions could exceed the limits that each of them was checked against.
+      return (await hooks.defineExactly(name, definition)).info();
     },
     remove: async ({ stream: name, yes }) => {
-      if (yes !== true) await hooks?.refuseUsed(name);
+      if (yes !== true) await hooks.refuseUsed(name);
       await streams.remove(name);
-      return hooks?.findDeclared(name);
+      return hooks.findDeclared(name);
     },
     append: async ({ stream: name, value, ...options }) => (await streams.open(name)).append(value, options),
     read: ({ stream: name, ...query }, { signal }) => readItems(streams, name, { ...query, signal }),

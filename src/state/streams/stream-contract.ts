@@ -3,7 +3,7 @@
  * leads. `RemoteStreams` is the client, and `streamHandlers` the server.
  */
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.ts';
-import type { ConsumerInfo, StreamDefinition } from './api.ts';
+import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.ts';
 import type { StartPoint } from './reading/start-point.ts';
 import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement, SourceInfo } from './stream-host.ts';
 
@@ -18,8 +18,7 @@ export type SentResult =
 /**
  * A message from a member of a consumer (one handler or loop of a program) to the stream's leader. The first one is
  * `join`. `request` grants credit for more events, and `settle` reports the results of handled ones (settlements).
- * `settled` is the last message of a member that leaves after it has reported on every event that its program has seen;
- * older releases ignore it.
+ * `settled` is the last message of a member that leaves after it has reported on every event that its program has seen.
  */
 export type MemberMessage =
   | { readonly kind: 'join'; readonly request: ConsumerRequest }
@@ -48,19 +47,16 @@ interface SentAppend {
   readonly stream: string;
   readonly records: readonly NewRecord[];
   /**
-   * A compact replacement for `records`; see `packRecords`. A leader that cannot read it, such as an older release,
-   * stores nothing and returns no results.
+   * A compact replacement for `records`; see `packRecords`. A leader that cannot read it stores nothing and returns no
+   * results.
    */
   readonly packed?: Uint8Array;
   /**
    * The sender's name, if it has batched the records at its regular interval under load (its beat). The leader may then
-   * wait for the batches of other nodes. Older releases neither send nor read it.
+   * wait for the batches of other nodes.
    */
   readonly beatOf?: string | undefined;
-  /**
-   * If set and all records are stored, the only result is the receipt of the last one. Older releases ignore it, and
-   * send all receipts.
-   */
+  /** If set and all records are stored, the only result is the receipt of the last one. */
   readonly isBrief?: boolean | undefined;
 }
 
@@ -92,7 +88,9 @@ export const streamContract = defineService('scalebus.streams', {
     transferPosition: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
     transfer: call<SentTransfer, number>({ idempotent: true }),
     // With `withLives`, the response includes the generations of the stream's log.
-    info: call<{ readonly stream: string; readonly withLives?: boolean }, SourceInfo>({ idempotent: true }),
+    info: call<{ readonly stream: string; readonly withLives?: boolean }, StreamInfo | SourceInfo>({
+      idempotent: true,
+    }),
     acknowledge: call<{ readonly request: ConsumerRequest; readonly upTo: number }>({ idempotent: true }),
     consumerInfo: call<ConsumerRequest, ConsumerInfo>({ idempotent: true }),
     resetConsumer: call<{ readonly request: ConsumerRequest; readonly from: StartPoint }>({ idempotent: true }),
@@ -105,7 +103,7 @@ export const streamContract = defineService('scalebus.streams', {
     remove: call<{ readonly stream: string }>(),
     // Responds with true once every peer knows the streams that this node leads, or with false if one is slow.
     whenKnown: call<void, boolean>({ idempotent: true }),
-    // Any node responds, whether or not it leads the streams. Releases up to 0.3.0 do not have it.
+    // Any node responds, whether or not it leads the streams.
     measureFiles: call<{ readonly streams: readonly string[] }, StreamFiles>({ idempotent: true }),
   },
 });

@@ -5,10 +5,11 @@ import { bytesToText, textToBytes } from '../../base/text.ts';
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
 import { partitionName, partitionsMax } from '../../base/partition.ts';
 import type { ReplicationOption } from '../../host/replication-factor.ts';
+import { countExtraPlaceBytesOf040 } from '../../host/upgrade-from-0.4.ts';
 import type { StreamDefinition } from './api.ts';
 import type { SharedTable } from '../../cluster/table/api.ts';
-import { formatValue } from './definition.ts';
-import { type StoredPartition, partitionOf, toLegacyDefinition } from './replication-settings.ts';
+import { formatValue, fromStoredDefinition } from './definition.ts';
+import { type StoredPartition, partitionOf } from './replication-settings.ts';
 import type { RetryingTable } from './retrying-table.ts';
 
 /** The store in which a node remembers the last known leader of each stream. */
@@ -21,7 +22,7 @@ export interface FollowerNames {
    * name of the first follower, or that of the leader if the stream needs no follower.
    */
   readonly copy?: string | undefined;
-  /** The followers that have every confirmed record. Older releases have only `copy`. */
+  /** The followers that have every confirmed record. */
   readonly copies?: readonly string[];
 }
 
@@ -39,10 +40,7 @@ export interface DataOffer {
 }
 
 /** A node that can hold replicas. */
-export interface DataNode extends NodeId, DataOffer {
-  /** False for an older release, which supports neither a third replica nor a change of `copies` or `strict`. */
-  readonly isCurrent: boolean;
-}
+export interface DataNode extends NodeId, DataOffer {}
 
 /** The place of a stream: its leader, followers and definition, as far as this node knows. */
 export interface StreamPlace extends FollowerNames {
@@ -323,15 +321,14 @@ function createInMemoryStore(): PlaceStore {
 }
 
 /** Cache of parsed offers, which each leader reads several times a second. */
-const offers = new WeakMap<Uint8Array, Omit<DataNode, keyof NodeId>>();
+const offers = new WeakMap<Uint8Array, DataOffer>();
 
-function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
+function readOffer(row: Uint8Array): DataOffer {
   const cached = offers.get(row);
   if (cached !== undefined) return cached;
   const parsed = parse(row);
   const copies = ([1, 2, 3] as const).find((one) => one === readField(parsed, 'copies'));
-  // Older releases announce an empty row, which does not parse.
-  const offer = { copies, isLeaving: readField(parsed, 'isLeaving') === true, isCurrent: parsed !== undefined };
+  const offer = { copies, isLeaving: readField(parsed, 'isLeaving') === true };
   offers.set(row, offer);
   return offer;
 }
@@ -349,35 +346,29 @@ function readClaim(row: Uint8Array, leader: string): StreamPlace | undefined {
   return place;
 }
 
-/**
- * Encodes a place. Older releases read `definition`, so if they would misread the real definition, it is stored in
- * `kept`.
- */
 function placeToBytes(place: StreamPlace): Uint8Array {
-  const definition = toLegacyDefinition(place.definition);
-  const row = definition === place.definition ? place : { ...place, definition, kept: place.definition };
-  return textToBytes(JSON.stringify(row));
+  return textToBytes(JSON.stringify(place));
 }
 
 /** Returns the size of the row that announces a place to the other nodes. */
 export function countPlaceBytes(place: StreamPlace): number {
-  return placeToBytes(place).length;
+  return placeToBytes(place).length + countExtraPlaceBytesOf040(place.definition);
 }
 
 /** Decodes a place, or returns `undefined`. Rows come from other nodes, and may have a newer format. */
 function bytesToPlace(bytes: Uint8Array | undefined): StreamPlace | undefined {
   const row = bytes === undefined ? undefined : parse(bytes);
   if (!isPlace(row)) return undefined;
+  // Up to 0.4.0, a stored or announced row may have a simplified `definition`, and the real one in `kept`.
   const { kept, ...place } = row;
-  return kept === undefined ? place : { ...place, definition: kept };
+  return { ...place, definition: fromStoredDefinition(kept ?? place.definition) };
 }
 
 function parse(bytes: Uint8Array): unknown {
-  if (bytes.length === 0) return undefined;
   try {
     return JSON.parse(bytesToText(bytes));
   } catch {
-    // Not JSON: a row of another release, which this one cannot use.
+    // Not JSON: a row in a newer format, which this node cannot use.
     return undefined;
   }
 }

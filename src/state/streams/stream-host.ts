@@ -33,9 +33,9 @@ export interface Transfer extends Chunk {
 export interface SourceInfo extends StreamInfo {
   /**
    * The generations of the log, oldest first. Each time a leader opens the log, a new generation with a random id
-   * begins. A leader of an older release does not send them.
+   * begins.
    */
-  readonly lives?: readonly LogGeneration[];
+  readonly lives: readonly LogGeneration[];
   /** Since when the stream has been missing events without being able to store a gap record. */
   readonly failingSinceMs?: number | undefined;
 }
@@ -50,7 +50,7 @@ export interface ReadRequest {
   /** The topics to read; `undefined` for all. */
   readonly patterns: readonly string[] | undefined;
   readonly untilNow: boolean;
-  /** The reader needs no record from this sequence on, so none is sent ahead. Older releases ignore it. */
+  /** The reader needs no record from this sequence on, so none is sent ahead. */
   readonly before?: number;
   /** Also yields chunks without records, so that the reader learns its position. */
   readonly tellsProgress?: boolean;
@@ -62,7 +62,7 @@ export interface ReadRequest {
   readonly log?: string;
   /**
    * For any other reader: reads only if the stream still has this id. Unlike `log`, it waits for no write to the disk,
-   * so it also works on a full one. Older releases ignore it.
+   * so it also works on a full one.
    */
   readonly id?: string | undefined;
 }
@@ -79,8 +79,8 @@ export interface ChunkSource {
  *
  * - `done` acknowledges the event, and with `upTo` all events up to the sequence.
  * - `later` requests a redelivery. With `isStopping`, no handler has seen the event, and the member wants no more.
- *   `error` says why the handler failed, for the dead letter after a last attempt. Older releases read neither.
- *   `attempt` identifies the delivery, so that a late report does not fail the next one. Older releases ignore it.
+ *   `error` says why the handler failed, for the dead letter after a last attempt. `attempt` identifies the delivery,
+ *   so that a late report does not fail the next one.
  * - `never` sends the event to the dead-letter stream.
  * - `working` restarts the acknowledgement deadline. With `beginsTurn`, it reports that the member is ready to handle
  *   an event alone, as `Deliveries.needsTurn` has demanded.
@@ -135,8 +135,6 @@ export interface ConsumerRequest {
   readonly stream: string;
   readonly consumer: string;
   readonly settings: ConsumerSettings;
-  /** True if the joining member supports `Deliveries.needsTurn`. Older releases neither send nor read it. */
-  readonly takesTurns?: boolean;
 }
 
 /** Hints on how a batch of records is appended. */
@@ -183,17 +181,14 @@ export interface StreamHost {
   consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo>;
   resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void>;
   removeConsumer(request: ConsumerRequest): Promise<void>;
-  /** Makes this node the leader of a new stream. Nodes of earlier releases reject it. */
+  /** Makes this node the leader of a new stream. */
   create(stream: string, definition: StreamDefinition): Promise<void>;
-  /**
-   * Changes a definition, like `Streams.update`. With `onlyRaises`, no setting is lowered (see `raiseDefinition`);
-   * older releases ignore that flag.
-   */
+  /** Changes a definition, like `Streams.update`. With `onlyRaises`, no setting is lowered (see `raiseDefinition`). */
   update(stream: string, definition: StreamDefinition, onlyRaises?: boolean): Promise<void>;
   remove(stream: string): Promise<void>;
   /**
    * Resolves with true once every peer of that node knows the streams that it leads, or with false if one is slow. Only
-   * remote hosts have it, and releases before 0.3.0 reject it.
+   * remote hosts have it.
    */
   whenKnown?(): Promise<boolean>;
 }

@@ -374,10 +374,7 @@ export class StreamLeader {
   }
 }
 
-/**
- * Distinguishes a full stream from a full disk, which has the same error code. A leader of an older release does not
- * say which it is.
- */
+/** Distinguishes a full stream from a full disk, which has the same error code. */
 export function isAtLimit(error: unknown): boolean {
   return error instanceof ClusterError && error.code === 'disk-full' && readField(error.details, 'reason') === 'limit';
 }

@@ -14,8 +14,9 @@ function stoppedAt(pair: EdgePair, node: string): readonly string[] {
 /** Lets `all` have records up to 5 of the running life of `readings`, as if a clone of that process had sent them. */
 async function sendAsClone(pair: EdgePair, source: string, target: string): Promise<void> {
   const clientOf = (node: string) => pair.cluster.node(node).rpc.client(streamContract);
-  const { lives = [] } = await pair.settle(clientOf(source).info({ stream: 'readings', withLives: true }));
-  const [log, chunk] = [lives.at(-1)?.id ?? '', chunkToBytes({ batches: [], next: 5 })];
+  const info = await pair.settle(clientOf(source).info({ stream: 'readings', withLives: true }));
+  assert.ok('lives' in info);
+  const [log, chunk] = [info.lives.at(-1)?.id ?? '', chunkToBytes({ batches: [], next: 5 })];
   await pair.settle(clientOf(target).transfer({ stream: 'all', log, from: 1, chunk }));
 }
 

@@ -1,19 +1,16 @@
 import assert from 'node:assert/strict';
 import type { PlacementRole } from '../../../src/state/placement/api.ts';
-import type { RoleRow } from '../../../src/state/placement/placement-rows.ts';
 import { chooseSettings } from '../../../src/state/placement/role-settings.ts';
 
-const earlier: RoleRow = { slots: 8, copies: 2, format: 1, strict: false, isFailing: false, phase: 'settled' };
-const current: RoleRow = { ...earlier, stance: { wantsStrict: false, isFirm: false, standing: 'unknown' } };
+describe('the number of replicas of a role', () => {
+  it('follows the node option, unless the definition gives one', () => {
+    assert.equal(chooseSettings({ name: 'role' } as PlacementRole, 3, true).copies, 3);
+    assert.equal(chooseSettings({ name: 'role', copies: 2 } as PlacementRole, 3, true).copies, 2);
+  });
 
-function countReplicas(rows: readonly RoleRow[]): number {
-  const nodes = new Map(rows.map((row, index) => [`node${index}`, row]));
-  return chooseSettings({ name: 'role' } as PlacementRole, 3, { nodes, strict: false }).copies;
-}
-
-describe('a role with replication', () => {
-  it('gets its third replica only when none of its nodes runs an earlier release', () => {
-    assert.equal(countReplicas([current, current, earlier]), 2);
-    assert.equal(countReplicas([current, current, current]), 3);
+  it('is at least two while the role is strict', () => {
+    const role = { name: 'role', copies: 1 } as PlacementRole;
+    assert.equal(chooseSettings(role, undefined, true).copies, 2);
+    assert.equal(chooseSettings(role, undefined, false).copies, 1);
   });
 });

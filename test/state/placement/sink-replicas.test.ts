@@ -40,13 +40,14 @@ describe('replicas for the rules of other nodes', () => {
     copies.stop();
   });
 
-  it('look like a new node to an earlier release, so that it assigns them no slot', () => {
+  it('show as settled in their own row, and in that of 0.4.0', () => {
     const row = { slots: 64, copies: 3, format: 1, strict: false, isFailing: false } as const;
     const stance = { wantsStrict: false, isFirm: false, standing: 'unknown', isCopyOnly: true } as const;
-    const settled = writeRoleRow({ ...row, phase: 'settled', stance });
-    const earlier = writeRoleRow({ ...row, phase: 'new' });
-    assert.deepEqual(settled.subarray(0, earlier.length), earlier);
-    assert.deepEqual(readRoleRow(settled), { ...row, phase: 'settled', stance });
+    const settled = { ...row, phase: 'settled', stance } as const;
+    assert.deepEqual(readRoleRow(writeRoleRow(settled)), settled);
+    const rowOf040 = writeRoleRow({ ...settled, phase: 'new' });
+    rowOf040[rowOf040.length - 2] = 4 | 8;
+    assert.deepEqual(readRoleRow(rowOf040), settled);
   });
 
   it('do not start while the old records of the role are being deleted', async () => {

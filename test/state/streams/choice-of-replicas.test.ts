@@ -3,11 +3,11 @@ import { FollowerChoice } from '../../../src/state/streams/replication/follower-
 import type { ReplicaStatus } from '../../../src/state/streams/replication/replication-peer.ts';
 import type { HeldRow } from '../../../src/state/streams/replication/held-stream.ts';
 import { OtherReplicas } from '../../../src/state/streams/replication/other-replicas.ts';
-import { type Candidate, isBetterLeader } from '../../../src/state/streams/machine/term-history.ts';
+import type { Candidate } from '../../../src/state/streams/machine/term-history.ts';
 
 const terms = [{ id: 'term', number: 1, first: 1, home: 'a', copy: 'b' }];
 const row: HeldRow = {
-  format: 1,
+  format: 2,
   stream: 'jobs',
   id: 'id',
   definition: { copies: 2 },
@@ -18,24 +18,21 @@ const row: HeldRow = {
 
 function goesFirst(own: Candidate, all: readonly Candidate[]): boolean {
   const others = all.filter((one) => one !== own);
-  // A node of an earlier release knows nothing of damage.
-  if (own.isDamaged === undefined) return !others.some((other) => isBetterLeader(other, own, false));
   const answers = others.map(({ node, ...rest }) => ({
     node,
-    status: { kind: 'holder', ...rest } satisfies ReplicaStatus,
+    status: { kind: 'holder', id: row.id, holder: node, isProven: false, ...rest } satisfies ReplicaStatus,
   }));
   return new OtherReplicas(row, own, answers).higherRanked.length === 0;
 }
 
 describe('three replicas with the same records', () => {
-  it('choose exactly one leader, whichever of them are corrupt or run an earlier release', () => {
-    const kinds = [{}, { isDamaged: false }, { isDamaged: true }];
-    for (let mix = 0; mix < 27; mix += 1) {
+  it('choose exactly one leader, whichever of them are corrupt', () => {
+    for (let mix = 0; mix < 8; mix += 1) {
       const all = ['a', 'b', 'c'].map((node, index) => ({
         node,
         terms,
         next: 5,
-        ...kinds[Math.floor(mix / 3 ** index) % 3],
+        isDamaged: ((mix >> index) & 1) === 1,
       }));
       assert.equal(all.filter((own) => goesFirst(own, all)).length, 1, JSON.stringify(all));
     }
@@ -48,8 +45,7 @@ describe('the followers of a stream led by node a1 on host a', () => {
     active: readonly string[],
     zones: Record<string, string> = {},
   ): readonly string[] {
-    const dataNodes = () =>
-      nodes.map((name) => ({ name, epoch: 1, copies: undefined, isLeaving: false, isCurrent: true }));
+    const dataNodes = () => nodes.map((name) => ({ name, epoch: 1, copies: undefined, isLeaving: false }));
     const choice = new FollowerChoice(
       { row },
       { self: 'a1', dataNodes, hostOf: (name) => name[0], zoneOf: (name) => zones[name] },

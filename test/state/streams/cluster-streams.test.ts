@@ -26,7 +26,6 @@ describe('streams of a cluster', () => {
       const fromB = await b.define('readings', definition);
       const fromC = await c.define('readings', definition);
       assert.equal((await fromB.info()).home, 'a');
-      await assert.rejects(b.define('readings', { topics: ['/other'] }, { exact: true }), { code: 'incompatible' });
       await cluster.node('c').bus.publishConfirmed('/device/x/report', 1, { level: 'handled' });
       const receipts = await Promise.all([2, 3, 4].map((value) => fromC.append(value, { id: `${value}` })));
       assert.deepEqual(

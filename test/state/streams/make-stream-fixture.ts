@@ -14,7 +14,7 @@ await node.bus.publishConfirmed('/device/b1/report', report, { level: 'handled',
 const mixed = { bytes: Uint8Array.of(1, 2, 3), list: [1, 'two', null], big: 2n ** 60n };
 await readings.append(mixed, { id: 'second', key: 'b1', topic: '/device/b2/report' });
 await readings.append(new Map([['a', new Set([1])]]), { headers: { ü: 'ö' } });
-await readings.consumer('reader', { attemptsMax: 3 }).acknowledge(2);
+await readings.consumer('reader', { retry: { attempts: 3 } }).acknowledge(2);
 await node.streams.publishAt(4_000_000_000_000, '/later', { text: 'in the year 2096' });
 await (await node.streams.define('orders', { copies: 2 })).append('boiler', { id: 'first' });
 await node.stop();

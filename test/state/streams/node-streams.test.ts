@@ -169,9 +169,9 @@ describe('a stream on a single node', () => {
     assert.deepEqual(await values(), [2, 4, 5]);
   });
 
-  it('with `exact`, refuses another definition and names the field', async () => {
+  it('with `defineExactly`, refuses another definition and names the field', async () => {
     await assert.rejects(
-      streams.define('readings', { topics: ['/x'] }, { exact: true }),
+      streams.defineExactly('readings', { topics: ['/x'] }),
       (error: ClusterError) => error.code === 'incompatible' && error.message.includes('topics'),
     );
     await assert.rejects(streams.open('nothing'), { code: 'not-found' });
@@ -180,7 +180,7 @@ describe('a stream on a single node', () => {
   it('shares the work of a consumer, keeps its position, and dead-letters what fails too often', async () => {
     const stream = await streams.define('jobs');
     await Promise.all([1, 2, 3, 4].map((job) => stream.append(job, { key: `${job}` })));
-    const consumer = stream.consumer('worker', { attemptsMax: 2, retryMs: 1 });
+    const consumer = stream.consumer('worker', { retry: { attempts: 2, backoffMs: 1 } });
     const done: unknown[] = [];
     let stopHandling = (): Promise<void> => Promise.resolve();
     await new Promise<void>((resolve) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { toRules, toSettings } from '../../../src/state/streams/consumers/consumer-options.ts';
 import { checkDefinition } from '../../../src/state/streams/definition.ts';
+import { bytesToHeldRow } from '../../../src/state/streams/replication/held-stream.ts';
 
 describe('the options of streams', () => {
   it('are stored as one canonical string, whatever their units and their order', () => {
@@ -16,14 +17,24 @@ describe('the options of streams', () => {
     assert.deepEqual(checkDefinition({ whenFull: 'drop-oldest', copies: 1, strict: false }), {});
   });
 
-  it('of a consumer are sent under their old names, and only if they were given', () => {
+  it('are decoded from a stored row of format 1 whose source has `topics: null`', () => {
+    const json = '{"format":1,"definition":{"sources":[{"stream":"a","topics":null},{"stream":"b","topics":["/b"]}]}}';
+    const { format, definition } = bytesToHeldRow('all', new TextEncoder().encode(json));
+    assert.equal(format, 2);
+    assert.deepEqual(definition, { sources: [{ stream: 'a' }, { stream: 'b', topics: ['/b'] }] });
+  });
+
+  it('of a consumer are sent under their stored names, and only if they were given', () => {
     assert.deepEqual(toSettings({}), {});
     assert.deepEqual(toSettings({ ackWait: '5s', retry: { attempts: 3, backoff: '2s' } }), {
       ackWaitMs: 5000,
       attemptsMax: 3,
       retryMs: 2000,
     });
-    assert.deepEqual(toSettings({ retryMaxMs: 2_000_000_000, topics: '/a' }), { retryMaxMs: 2e9, patterns: ['/a'] });
+    assert.deepEqual(toSettings({ retry: { backoffMax: '1h' }, topics: '/a' }), {
+      retryMaxMs: 3_600_000,
+      patterns: ['/a'],
+    });
     assert.deepEqual(toRules({ retryMs: 5 }), {
       ackWaitMs: 30_000,
       retryMs: 5,
@@ -31,6 +42,5 @@ describe('the options of streams', () => {
       attemptsMax: 10,
       inFlightMax: 1000,
     });
-    assert.throws(() => toSettings({ retry: { attempts: 3 }, attemptsMax: 4 }), /option retry: give it without/);
   });
 });

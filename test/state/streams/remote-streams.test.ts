@@ -11,11 +11,11 @@ const head = { source: 'a', id: undefined, key: undefined, edge: undefined, head
 const record: NewRecord = { topic: '/a', head, value: Uint8Array.of(1) };
 
 /** `forms` gets the form of each call. */
-function connect(leader: { isOld: boolean }) {
+function connect() {
   const forms: string[] = [];
   const append: ServiceClient<StreamMethods>['append'] = async ({ records, packed }) => {
     forms.push(packed === undefined ? 'plain' : 'packed');
-    const given = packed === undefined || leader.isOld ? records : (findPackedRecords(packed) ?? []);
+    const given = packed === undefined ? records : (findPackedRecords(packed) ?? []);
     return given.map((_, at) => ({ sequence: at + 1, repeated: false }));
   };
   return { forms, remote: new RemoteStreams({ append } as ServiceClient<StreamMethods>, 'b') };
@@ -23,7 +23,7 @@ function connect(leader: { isOld: boolean }) {
 
 describe('appends to another node', () => {
   it('use the packed format for several records, and the plain format for a single one', async () => {
-    const { forms, remote } = connect({ isOld: false });
+    const { forms, remote } = connect();
     const counts = [(await remote.append('s', [record, record])).length, (await remote.append('s', [record])).length];
     assert.deepEqual(
       [counts, forms],
@@ -55,12 +55,9 @@ describe('appends to another node', () => {
     }
   });
 
-  it('fall back to the old format for an earlier release, and detect when it is upgraded', async () => {
-    const leader = { isOld: true };
-    const { forms, remote } = connect(leader);
-    assert.equal((await remote.append('s', [record, record])).length, 2);
-    leader.isOld = false;
-    for (let count = 0; count < 1001; count += 1) await remote.append('s', [record, record]);
-    assert.deepEqual(forms, ['packed', ...Array.from({ length: 1000 }, () => 'plain'), 'packed', 'packed']);
+  it('fail if the leader cannot read the packed records', async () => {
+    const { remote } = connect();
+    const unreadable = { ...record, topic: '' };
+    await assert.rejects(remote.append('s', [unreadable, unreadable]), { code: 'protocol' });
   });
 });

@@ -100,7 +100,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
     await expectWaitForC();
   });
 
-  it('needs both last replicas if a leader of an earlier release has listed them', async () => {
+  it('needs both last replicas if the stored entry lacks their runs', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');
     await nodes.stop('b');

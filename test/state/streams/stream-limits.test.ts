@@ -51,7 +51,7 @@ describe('a stream at its limits', () => {
   it('caps deliveries to a program that never acknowledges, and dead-letters those events', async () => {
     const stream = await define();
     await cluster.settle(Promise.all([1, 2, 3].map((value) => stream.append(value, { key: `${value}` }))));
-    const consumer = stream.consumer('stuck', { inFlightMax: 2, ackWaitMs: 1000, attemptsMax: 2 });
+    const consumer = stream.consumer('stuck', { inFlightMax: 2, ackWaitMs: 1000, retry: { attempts: 2 } });
     consumer.handle(() => new Promise(() => undefined));
     await cluster.pass(500);
     assert.equal((await cluster.settle(consumer.info())).inFlight, 2);
@@ -65,7 +65,7 @@ describe('a stream at its limits', () => {
     const values = Array.from({ length: 40 }, (_, index) => `${index}`.padEnd(100_000));
     await cluster.settle(Promise.all(values.map((value, index) => stream.append(value, { key: `${index}` }))));
     const seen: unknown[] = [];
-    stream.consumer('worker', { retryMs: 5000 }).handle(({ value }) => {
+    stream.consumer('worker', { retry: { backoffMs: 5000 } }).handle(({ value }) => {
       if (seen.push(value) === 2) throw new Error('not now');
     });
     await cluster.until(() => seen.length === 41);

@@ -19,7 +19,7 @@ describe('the metrics of streams', () => {
     const jobs = await cluster.settle(cluster.node('a').streams.define('jobs', { topics: ['/job'] }), 10_000);
     await cluster.settle(Promise.all([1, 2, 3].map((value) => jobs.append(value))), 10_000);
     await cluster.settle(jobs.consumer('idle').acknowledge(1), 10_000);
-    jobs.consumer('worker', { attemptsMax: 2, retryMs: 10 }).handle(({ value }) => {
+    jobs.consumer('worker', { retry: { attempts: 2, backoffMs: 10 } }).handle(({ value }) => {
       if (value === 2) throw new Error('not this one');
     });
     const read = async (): Promise<number> => {

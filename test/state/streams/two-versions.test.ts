@@ -117,12 +117,6 @@ describe('two versions of a program', () => {
     await cluster.settle(cluster.node('home').streams.open('orders.dead.billing'));
   });
 
-  it('get an error for a misspelt option of define', async () => {
-    // @ts-expect-error -- the name is wrong
-    const defined = cluster.node('new').streams.define('orders', {}, { exakt: true });
-    await assert.rejects(cluster.settle(defined), { code: 'invalid-options', message: /no option exakt/ });
-  });
-
   it('use a consumer one after the other if their topics differ', async () => {
     const stopOld = await work('old', { topics: '/a' });
     await work('new', { topics: ['/a', '/b'] });

@@ -60,7 +60,7 @@ const causeMessages: Readonly<Record<DegradationCause, CauseMessage>> = {
  *
  * Each node evaluates itself, and publishes the result as a row of the shared table `placement`, a set of key-value
  * rows that each node announces to its peers. The row is only a hint for the choice of replicas. No guarantee about
- * data depends on it, so it may be late, wrong, or unknown to an earlier release.
+ * data depends on it, so it may be late or wrong.
  */
 export class DegradedNodes {
   readonly #host: FeatureHost;

@@ -6,10 +6,7 @@ import { waitFor, waitUntil } from '../../../base/time/waiting.ts';
 import { readRoleRow, roleKey, successorKey } from '../placement-rows.ts';
 
 const roundTripMsMax = 1000;
-/**
- * Max wait for a successor to join. It may have to load its code first, and nodes of earlier releases and of
- * `scalebus/core` never respond.
- */
+/** Max wait for a successor to join. It may have to load its code first, and nodes of `scalebus/core` never respond. */
 const joinMsMax = 5000;
 
 /**

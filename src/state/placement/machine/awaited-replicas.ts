@@ -27,7 +27,7 @@ export function findAwaitedReplicas(
   sources: readonly Source[],
 ): readonly string[] {
   // The claim has the epoch of each replica, which grows with each restart, and the counter of the term that wrote the
-  // list (`listedIn`). Claims of earlier releases have no epochs, and cannot be checked.
+  // list (`listedIn`). A claim without epochs cannot be checked.
   if (claim?.epochs === undefined || outsiders === undefined) return [];
   const { holders: replicas, epochs, listedIn } = claim;
   const responded = sources.filter(([node, history]) => isReplica(claim, node, history));

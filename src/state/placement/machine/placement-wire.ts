@@ -24,8 +24,6 @@
  *     25 ousted   varint slot, term                  26 want     varint slot
  *     term        varint counter, text node, varint epoch
  *     history     varint count, then for each: term, varint last
- *
- * Messages 24 to 26 are sent only to nodes whose role row has a `stance`; earlier releases do not know them.
  */
 import type { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 import { nodeNameBytesMax } from '../../../base/limits.ts';

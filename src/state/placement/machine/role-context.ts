@@ -141,8 +141,8 @@ export class RoleContext {
   /** Whether this node was recently in the majority or the minority of a partition. */
   standing: Standing = 'unknown';
   readonly sessionGap: SessionGap = new SessionGap();
-  /** The other nodes of the role. `stance` is the status that a node announces; those of earlier releases have none. */
-  peers: ReadonlyMap<string, { readonly stance?: { readonly standing: Standing } }> = new Map();
+  /** The other nodes of the role. `stance` is the status that a node announces. */
+  peers: ReadonlyMap<string, { readonly stance: { readonly standing: Standing } }> = new Map();
   #attempts = 0;
   /** On a stopping node, no handover times out before this time, so that a long call can finish. */
   drainUntil = -Infinity;
@@ -257,7 +257,7 @@ export class RoleContext {
   }
 
   standingOf(node: string): Standing {
-    return node === this.self ? this.standing : (this.peers.get(node)?.stance?.standing ?? 'unknown');
+    return node === this.self ? this.standing : (this.peers.get(node)?.stance.standing ?? 'unknown');
   }
 
   /**

@@ -15,7 +15,7 @@ export interface SlotClaim {
   readonly session: string;
   /** The in-sync replicas: the nodes that have every confirmed change. Empty until an owner has listed them. */
   readonly holders: readonly string[];
-  /** The epoch of each replica when it was listed. Earlier releases omit it. */
+  /** The epoch of each replica when it was listed, if that is known. */
   readonly epochs?: readonly number[] | undefined;
   /** The counter of the term that listed the replicas. No later term has confirmed anything. */
   readonly listedIn: number;

@@ -332,9 +332,7 @@ export class Takeovers {
     if (now - takeover.oustSentAt < limits.retryMs) return false;
     takeover.oustSentAt = now;
     for (const node of followers) {
-      // A node without `stance` runs an earlier release, which does not know `oust`.
-      if (peers.get(node)?.stance === undefined) continue;
-      effects.send(node, { kind: 'oust', slot: index, term, owner: claim.term });
+      if (peers.has(node)) effects.send(node, { kind: 'oust', slot: index, term, owner: claim.term });
     }
     return false;
   }

@@ -33,7 +33,7 @@ export function compareVersions(left: Version, right: Version): number {
 
 /**
  * Marks a term as partial: its owner continues without the records of an earlier one. The mark is part of the epoch, so
- * each record and history carries it, even through nodes of releases that do not know it.
+ * each record and history carries it.
  */
 export function toPartialTerm(term: Term): Term {
   return isPartialTerm(term) ? term : { ...term, epoch: term.epoch + partialMark };

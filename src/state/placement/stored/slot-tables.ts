@@ -205,7 +205,7 @@ export class SlotTables {
     // A slot that has lost its last write looks intact. So if the state store reports any lost write, a *strict* slot,
     // which must never lose a confirmed change, counts as corrupt and has to wait for its other replica.
     if (isStrict && this.#state.loss !== undefined) return false;
-    // Earlier releases wrote no checksum. Such a slot counts as corrupt if the state store has found any corruption.
+    // A slot without a checksum counts as corrupt if the state store has found any corruption.
     return head?.checksum === undefined ? this.#state.damageId === undefined : head.checksum === contents.checksum;
   }
 

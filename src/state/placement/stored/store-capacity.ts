@@ -24,7 +24,7 @@ export function isStoreFull(state: StateStore | undefined, factor = 1): boolean 
  */
 export function findFullFollower({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
   for (const { node, isRetiring } of slots[slot]?.ownership?.followers.values() ?? []) {
-    if (!isRetiring && view.nodes.get(node)?.stance?.isFull === true) return node;
+    if (!isRetiring && view.nodes.get(node)?.stance.isFull === true) return node;
   }
   return undefined;
 }

@@ -30,7 +30,7 @@ export interface SlotHead {
   readonly history: History;
 }
 
-/** A head as it was read. Earlier releases wrote no checksum. */
+/** A head as it was read. It has no checksum if its history is empty, or if an earlier release stored it. */
 export interface StoredHead extends SlotHead {
   readonly checksum: number | undefined;
 }

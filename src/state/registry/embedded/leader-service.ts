@@ -34,19 +34,12 @@ export class LeaderService {
   readonly #machine: RaftMachine;
   readonly #state: ReplicatedState;
   readonly #deadlines: SessionDeadlines;
-  readonly #voterId: string;
   /** Proposed batches that wait to be committed, by log index. */
   readonly #proposed = new Map<number, readonly [Caller, CommandBatch]>();
   /** Queries that wait for a majority to confirm the leadership, by read id. */
   readonly #reads = new Map<number, readonly [Caller, readonly Query[]]>();
 
-  constructor(
-    deps: VoterDeps,
-    machine: RaftMachine,
-    state: ReplicatedState,
-    { id, group }: { readonly id: string; readonly group: string },
-  ) {
-    this.#voterId = id;
+  constructor(deps: VoterDeps, machine: RaftMachine, state: ReplicatedState, group: string) {
     this.#deps = deps;
     this.#machine = machine;
     this.#state = state;
@@ -60,16 +53,13 @@ export class LeaderService {
       this.#append(caller, batch, bytes);
       return;
     }
-    // A voter of 0.3.0 cannot read an exempt commit.
-    const others = this.#machine.log.voters.filter(({ id }) => id !== this.#voterId);
-    const mayExempt = this.#deps.canReadExemptCommits(others.map(({ address }) => address));
     for (const command of batch.commands) {
       const admission = command.type === 'commit' ? admit(store, command.commit) : 'ordinary';
       if (admission === 'refused') {
         caller.fail(command.id, refusals.nearlyFull);
         continue;
       }
-      const isExempt = command.type === 'commit' && admission === 'exempt' && mayExempt;
+      const isExempt = command.type === 'commit' && admission === 'exempt';
       const single = { ...batch, commands: [isExempt ? { ...command, isExempt } : command] };
       for (const entry of encodeCommands(single)) this.#append(caller, single, entry);
     }

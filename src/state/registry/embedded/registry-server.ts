@@ -240,8 +240,7 @@ export class RegistryServer {
 
   #sendStatus(caller: Caller): void {
     caller.respond({ type: 'status', id: 0, status: this.status });
-    // Send the reason why this node does not vote as an error with id 0. No call has that id, so clients of older
-    // releases ignore it.
+    // Send the reason why this node does not vote as an error with id 0. No call has that id.
     if (this.#failure !== undefined) caller.fail(0, this.#failure.reason);
   }
 

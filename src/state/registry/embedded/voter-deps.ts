@@ -28,8 +28,6 @@ export interface VoterDeps {
   readonly acceptCorruption: boolean;
   /** The voter addresses that other members announce. */
   readonly announcedVoters: () => readonly string[];
-  /** Whether the voters at these addresses, and the members that could be added, can read exempt commits. */
-  readonly canReadExemptCommits: (addresses: readonly string[]) => boolean;
   /** Minimum growth of the log between two snapshots. Simulations set it low. */
   readonly snapshotBytes: number;
 }

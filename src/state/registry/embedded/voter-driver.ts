@@ -300,7 +300,7 @@ export class VoterDriver {
       // Serve only when the whole log is committed. After a failed leadership transfer, the log may end with an
       // uncommitted entry that closes an expired session. A new service would not know that, and could confirm a
       // renewal of the session, whose client would then rely on locks that it is about to lose.
-      this.#service = new LeaderService(this.#deps, machine, state, this.#identityAndVote);
+      this.#service = new LeaderService(this.#deps, machine, state, this.#identityAndVote.group);
       this.#majorityAt = clock.now();
       logger.info('this node leads the registry', { term: machine.term });
       this.#listener.changed();

@@ -44,8 +44,8 @@ export function decodePeerMessage(bytes: Uint8Array): PeerMessage | undefined {
  * the response returns on the same channel.
  *
  * A voter that has moved can dial the others before DNS lets them dial it. So until an outgoing channel has delivered a
- * message, each request is also sent on the peer's incoming channel. Raft tolerates duplicates, and all releases accept
- * a request on any channel.
+ * message, each request is also sent on the peer's incoming channel. Raft tolerates duplicates, and a voter accepts a
+ * request on any channel.
  */
 export class VoterPeers {
   readonly #deps: VoterDeps;

@@ -67,7 +67,6 @@ export interface Query {
   readonly revision: number;
 }
 
-/** Voters up to 0.3.0 cannot read `exempt-commit`. */
 const commandTypes = ['commit', 'open', 'close', 'exempt-commit'] as const;
 /** Once a message has reached this size, further commands go into the next one. */
 const batchBytes = 0x4_0000;

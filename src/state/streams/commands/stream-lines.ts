@@ -46,7 +46,7 @@ function partitionsToLine(name: string, partitions: readonly StreamInfo[]): stri
   return `${pc.cyan(name)} in ${partitions.length} partitions at ${leaders}: ${records} records, ${bytes} bytes`;
 }
 
-/** Tenants get no `reason`, and nodes of earlier releases send none. */
+/** Tenants get no `reason`. */
 function unavailableToLine({ name, home: leader, reason, bytes, partitions }: StreamInfo): string {
   const count = partitions?.filter(({ available }) => !available).length;
   const head = partitions === undefined ? '' : `in ${partitions.length} partitions: ${count} `;

@@ -237,16 +237,11 @@ export class ConsumerCoordinator {
     };
   }
 
-  /**
-   * Adds a member, whose program has the options `memberSettings`. `sink` receives its events. `supportsExclusiveTurns`
-   * is true if the member supports *exclusive turns*, in which an event that is suspected of causing a crash runs while
-   * nothing else runs in its process. Earlier releases do not.
-   */
-  join(sink: MemberSink, memberSettings: ConsumerSettings, supportsExclusiveTurns: boolean): MemberPort {
+  /** Adds a member, whose program has the options `memberSettings`. `sink` receives its events. */
+  join(sink: MemberSink, memberSettings: ConsumerSettings): MemberPort {
     const removeOptions = this.#options.add(memberSettings);
     const id = (this.#lastMemberId += 1);
     this.#members.set(id, { sink, records: [], attempts: [] });
-    if (supportsExclusiveTurns) this.#machine.expectTurns(id);
     return {
       request: (count) => {
         this.#machine.addCredit(id, count);

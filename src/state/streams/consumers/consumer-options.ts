@@ -1,12 +1,12 @@
 /**
  * Validates, completes and compares the options of a consumer. Programs pass `ConsumerOptions`, and `ConsumerSettings`
- * is their validated form, in which `topics` is called `patterns`.
+ * is their validated form, in which `topics` is called `patterns`, and the fields of `retry` are `attemptsMax`,
+ * `retryMs` and `retryMaxMs`.
  *
  * The stream's leader stores the settings with the consumer, and a later version of the program may bring other ones.
  * The stored form therefore has a history: the original settings, and how far the consumer got on topics that it no
  * longer has.
  */
-import { ClusterError } from '../../../base/errors.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import { read } from '../../../config/read.ts';
 import type { ConsumerRules, ConsumerState } from '../machine/consumer-machine.ts';
@@ -38,7 +38,7 @@ export interface TopicProgress extends ConsumerState {
 /** The patterns of a consumer without `topics`. */
 export const allTopics: readonly string[] = ['/**'];
 
-/** The options of a consumer with their history, which earlier releases ignore. */
+/** The options of a consumer with their history. */
 export interface StoredSettings extends ConsumerSettings {
   /** The options with which the consumer was created. Set only once they have changed. */
   readonly first?: ConsumerSettings;
@@ -52,12 +52,6 @@ export function toSettings(options: ConsumerOptions): ConsumerSettings {
     ownerName: 'a consumer',
     withoutDefaults: true,
   });
-  if (
-    options.retry !== undefined &&
-    (otherOptions.attemptsMax ?? otherOptions.retryMs ?? otherOptions.retryMaxMs) !== undefined
-  ) {
-    throw new ClusterError('invalid-options', 'option retry: give it without attemptsMax, retryMs and retryMaxMs');
-  }
   return {
     ...otherOptions,
     ...(options.retry && retryToRules(retry)),

@@ -101,7 +101,7 @@ export class MemberSession implements LocalMember {
   #nextWarningAtMs = 0;
 
   constructor(request: ConsumerRequest, parts: NodeStreamParts, user: SessionUser) {
-    this.#request = { ...request, takesTurns: true };
+    this.#request = request;
     this.#parts = parts;
     this.#user = user;
     this.#reader = new EventReader(parts.decoder);

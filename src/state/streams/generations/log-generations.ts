@@ -8,8 +8,8 @@ import type { StateStore } from '../../../io/storage/state-store.ts';
  */
 export interface LogGeneration {
   /**
-   * Random, so that two clones of one disk continue with different generations. Records that an earlier release wrote,
-   * without generations, count as one generation with the id of the log.
+   * Random, so that two clones of one disk continue with different generations. Records from before the first stored
+   * generation count as one generation with the id of the log.
    */
   readonly id: string;
   readonly first: number;

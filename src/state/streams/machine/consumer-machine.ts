@@ -53,7 +53,7 @@ interface RetryRequest {
   readonly delayMs?: number | undefined;
   /** Why the handler failed. */
   readonly error?: string | undefined;
-  /** The attempt that has failed. A member of an earlier release does not report it. */
+  /** The attempt that has failed. */
   readonly attempt?: number | undefined;
 }
 
@@ -104,8 +104,6 @@ export class ConsumerMachine {
   #waitingForMember: WorkItem | undefined;
   /** Members that have an isolated event. */
   readonly #isolated = new Set<number>();
-  /** Members that can run an event while nothing else runs in their process. */
-  readonly #turnMembers = new Set<number>();
   /** Stored notes of events that have not been offered again since the opening. */
   readonly #pendingNotes: Map<number, EventNote>;
   readonly #openedAtMs: number;
@@ -260,14 +258,6 @@ export class ConsumerMachine {
     if (credit === 0 && count > 0) this.#readyMembers.push(member);
   }
 
-  /**
-   * Registers that this member supports exclusive turns: it calls `beginTurn` before its handler gets the last attempt
-   * of an isolated event.
-   */
-  expectTurns(member: number): void {
-    this.#turnMembers.add(member);
-  }
-
   /** True from the delivery of an isolated event's last attempt until `beginTurn`. */
   needsTurn(sequence: number): boolean {
     return this.#bySequence.get(sequence)?.needsTurn === true;
@@ -291,9 +281,7 @@ export class ConsumerMachine {
   leave(now: number, member: number, effects: ConsumerEffects): void {
     this.#readyMembers = this.#readyMembers.filter((one) => one !== member);
     const items = this.listInFlight(member).flatMap((sequence) => this.#bySequence.get(sequence) ?? []);
-    const takesTurns = this.#turnMembers.delete(member);
-    // A member of an earlier release has no exclusive turns, so its event counts as isolated if it was the only one.
-    const wasIsolated = takesTurns ? this.#isolated.has(member) : items.length === 1;
+    const wasIsolated = this.#isolated.has(member);
     for (const item of items) {
       // The event was still waiting for its turn, so no handler has seen it.
       if (item.needsTurn) {
@@ -337,7 +325,7 @@ export class ConsumerMachine {
       item.member = member;
       item.attempt += 1;
       const isLastAttempt = item.attempt >= this.#rules.attemptsMax;
-      item.needsTurn = isLastAttempt && this.#isolated.has(member) && this.#turnMembers.has(member);
+      item.needsTurn = isLastAttempt && this.#isolated.has(member);
       item.dueMs = now + this.#rules.ackWaitMs;
       this.#countDelivery(item);
       this.#inFlight.append(item);

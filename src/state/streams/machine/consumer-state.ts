@@ -43,10 +43,7 @@ export function bytesToConsumerState(bytes: Uint8Array): ConsumerState | undefin
   return reader.ok && reader.remaining === 0 ? { position, open } : undefined;
 }
 
-/**
- * The key of a consumer's notes in the table of states. Notes have their own row, because earlier releases reject a
- * longer state.
- */
+/** The key of a consumer's notes in the table of states. */
 export function notesKey(consumer: string): string {
   return `$notes ${consumer}`;
 }
@@ -63,10 +60,9 @@ export function notesToBytes(notes: readonly EventNote[], wallMs: number): Uint8
 }
 
 /**
- * Decodes the notes, and subtracts the time since they were stored from their retry delays (`remainingDelayMs`). A clock that was
- * set back does not lengthen a delay. A note is dropped unless it matches an open event, because an earlier release may
- * have changed the state without updating the notes. Unreadable notes are ignored, which only makes retries come
- * sooner.
+ * Decodes the notes, and subtracts the time since they were stored from their retry delays (`remainingDelayMs`). A
+ * clock that was set back does not lengthen a delay. A note is dropped unless it matches an open event, because the
+ * stored state may be newer than the notes. Unreadable notes are ignored, which only makes retries come sooner.
  */
 export function bytesToNotes(bytes: Uint8Array, open: readonly OpenEvent[], wallMs: number): readonly EventNote[] {
   const reader = new ByteReader(bytes);
@@ -82,7 +78,7 @@ export function bytesToNotes(bytes: Uint8Array, open: readonly OpenEvent[], wall
   return reader.ok ? notes : [];
 }
 
-/** The key of a consumer's reasons in the table of states. Earlier releases would misread them in the row of notes. */
+/** The key of a consumer's reasons in the table of states. */
 export function reasonsKey(consumer: string): string {
   return `$reasons ${consumer}`;
 }
@@ -102,8 +98,8 @@ export function reasonsToBytes(notes: readonly EventNote[]): Uint8Array | undefi
 }
 
 /**
- * Adds the stored reasons to their notes. A reason is dropped unless a note has its event and attempt, because an earlier
- * release may have continued without updating the reasons. Unreadable reasons are ignored.
+ * Adds the stored reasons to their notes. A reason is dropped unless a note has its event and attempt, because the
+ * stored notes may be newer than the reasons. Unreadable reasons are ignored.
  */
 export function withReasons(notes: readonly EventNote[], bytes: Uint8Array): readonly EventNote[] {
   const reader = new ByteReader(bytes);

@@ -21,7 +21,7 @@ export interface Term {
   readonly home: string;
   /** The first follower. `undefined` if the leader was alone. */
   readonly copy?: string;
-  /** Further followers. A node of an earlier release never takes part in a term that has them. */
+  /** Further followers. */
   readonly others?: readonly string[];
   /**
    * Set if the leader may be missing confirmed records, for example because it had corrupt data and took over without
@@ -69,7 +69,7 @@ export function findFork(left: TermHistory, right: TermHistory): number {
  */
 export function restoreLostTerms(replica: Candidate, leader: TermHistory): TermHistory {
   const index = leader.terms.findIndex(({ id }) => id === replica.terms.at(-1)?.id);
-  if (replica.isDamaged !== true || index === -1) return replica;
+  if (!replica.isDamaged || index === -1) return replica;
   const later = leader.terms.slice(index + 1);
   const end = later.findIndex((term) => !replicasOfTerm(term).includes(replica.node));
   return { terms: [...replica.terms, ...(end === -1 ? later : later.slice(0, end))], next: replica.next };
@@ -159,8 +159,8 @@ function findNextTerm({ terms }: TermHistory, term: Term): Term | undefined {
 /** A node that could become the leader. */
 export interface Candidate extends TermHistory {
   readonly node: string;
-  /** True if corruption may have destroyed some of the node's consumers and positions. Earlier releases omit it. */
-  readonly isDamaged?: boolean;
+  /** True if corruption may have destroyed some of the node's consumers and positions. */
+  readonly isDamaged: boolean;
   /** The node to which this candidate has just handed the stream over. */
   readonly successor?: string | undefined;
 }
@@ -170,22 +170,17 @@ export interface Candidate extends TermHistory {
  *
  * 1. the newer term;
  * 2. more records;
- * 3. no corruption, if `ranksCorruption` is set;
+ * 3. no corruption;
  * 4. being the `successor`, to which the last leader has handed the stream over;
  * 5. being the last leader;
  * 6. the smaller name.
  */
-export function isBetterLeader(
-  left: Candidate,
-  right: Candidate,
-  ranksCorruption: boolean,
-  successor?: string,
-): boolean {
+export function isBetterLeader(left: Candidate, right: Candidate, successor?: string): boolean {
   const [leftTerm, rightTerm] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
   const difference =
     (leftTerm?.number ?? 0) - (rightTerm?.number ?? 0) ||
     left.next - right.next ||
-    (ranksCorruption ? Number(right.isDamaged) - Number(left.isDamaged) : 0) ||
+    Number(right.isDamaged) - Number(left.isDamaged) ||
     Number(left.node === successor) - Number(right.node === successor) ||
     Number(leftTerm?.home === left.node) - Number(rightTerm?.home === right.node);
   return difference === 0 ? left.node < right.node : difference > 0;

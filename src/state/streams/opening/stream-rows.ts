@@ -3,6 +3,7 @@ import type { Logger } from '../../../base/logger.ts';
 import { bytesToText, textToBytes } from '../../../base/text.ts';
 import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.ts';
 import type { StreamDefinition } from '../api.ts';
+import { fromStoredDefinition } from '../definition.ts';
 
 /** The table with a `StoredStream` for each unreplicated stream. */
 export const streamsTable = 'streams';
@@ -42,7 +43,7 @@ export function tryWriteRow(rows: StateTable, name: string, stored: StoredStream
 export function findRow(rows: StateTable, name: string): StoredStream | undefined {
   const bytes = rows.get(name);
   const row: unknown = bytes === undefined ? undefined : JSON.parse(bytesToText(bytes));
-  return isRow(row) ? row : undefined;
+  return isRow(row) ? { ...row, definition: fromStoredDefinition(row.definition) } : undefined;
 }
 
 /**

@@ -18,8 +18,6 @@ export interface PartitionParts extends Pick<
 > {
   /** The streams that this node leads. `undefined` on a node without a data directory. */
   readonly local: LocalStreams | undefined;
-  /** Returns a member whose release does not support partitions. */
-  readonly findOutdatedMember?: () => string | undefined;
 }
 
 /** The node's operations on one ordinary stream. */
@@ -74,10 +72,7 @@ export class PartitionedStreams {
 
   /** Returns the reason why no stream can be partitioned now, if there is one. */
   findObstacle(): string | undefined {
-    if (this.#parts.edge !== undefined) return 'an edge sends only streams without partitions to its hub';
-    // A node of an earlier release does not know partitions, and would write each device report to all of them.
-    const olderNode = this.#parts.findOutdatedMember?.();
-    return olderNode === undefined ? undefined : `node ${olderNode} has an earlier release: update it`;
+    return this.#parts.edge === undefined ? undefined : 'an edge sends only streams without partitions to its hub';
   }
 
   /** Throws `incompatible` if there is an obstacle. */

@@ -30,8 +30,6 @@ export class PastReadings {
    */
   async open(host: StreamHost, request: ReadRequest, onGap?: (gap: StreamGap) => void): Promise<ChunkSource> {
     const { lives: generations } = await host.sourceInfo(request.stream);
-    // A leader of an older release reports no generations, so there is nothing to compare.
-    if (generations === undefined) return host.read(request);
     // 0 stands for a start that is not a sequence, which continues no earlier reading.
     const first = request.from.kind === 'sequence' ? request.from.sequence : 0;
     const continued =

@@ -63,8 +63,6 @@ export class SuccessorCheck {
   #term: string | undefined;
   /** For each replica, the sequence before which it is known to have every record. */
   readonly #checkedUpTo = new Map<string, number>();
-  /** The last message logged about a replica of an earlier release, so that it is not repeated. */
-  #lastMessage: string | undefined;
 
   constructor(held: HeldStream, parts: ReplicationParts) {
     this.#held = held;
@@ -87,31 +85,12 @@ export class SuccessorCheck {
     const { log, row } = this.#held;
     const first = this.#checkedUpTo.get(node) ?? firstRetainedOf(log);
     if (first >= log.end) return true;
-    if (this.#parts.dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) {
-      this.#logEarlierRelease(node);
-      return false;
-    }
     const request = { stream: row.stream, id: row.id, first, next: log.end };
     const { next, damaged } = await this.#parts.peer(node).check(request);
     // The replica could not repair these ranges. If this node has any of those records, it must keep its files.
     for (const range of damaged) if (await this.#hasRecords(range)) return false;
     this.#checkedUpTo.set(node, next);
     return next >= log.end;
-  }
-
-  /**
-   * Logs that a replica of an earlier release cannot check its records, so the files here stay. That is a problem only
-   * if this node has lost files and must rebuild its replica.
-   */
-  #logEarlierRelease(replica: string): void {
-    const { hasMissingFiles, row } = this.#held;
-    const message = hasMissingFiles
-      ? 'a replica of a stream has lost files, and a leader of an earlier release cannot fill it again: update the leader'
-      : 'an old replica of a stream stays until the nodes of the stream are upgraded';
-    if (message !== this.#lastMessage) {
-      this.#parts.logger[hasMissingFiles ? 'warn' : 'info'](message, { stream: row.stream, holder: replica });
-    }
-    this.#lastMessage = message;
   }
 
   /** Whether this node can read any record of the range. */

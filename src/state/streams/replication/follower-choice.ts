@@ -44,11 +44,9 @@ export class FollowerChoice {
     return this.#failed.get(node)?.startsWith('disk-') === true;
   }
 
-  /** The nodes that are not leaving, and whose release supports the format of the stream. */
+  /** The nodes that are not leaving. */
   candidates(): readonly DataNode[] {
-    const isOldFormat = this.#held.row.format === 1;
-    // `isCurrent` is false for a node of an older release, which can store only format 1.
-    return this.#parts.dataNodes().filter(({ isCurrent, isLeaving }) => !isLeaving && (isCurrent || isOldFormat));
+    return this.#parts.dataNodes().filter(({ isLeaving }) => !isLeaving);
   }
 
   noteFailure(node: string, code: ErrorCode): void {

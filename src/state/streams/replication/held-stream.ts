@@ -15,8 +15,8 @@ import { toNextId } from '../machine/removal-history.ts';
 import type { Log, LogGrace, LogHold } from '../../../io/storage/log.ts';
 import type { StateChange } from '../../../io/storage/state-store.ts';
 import type { StreamDefinition } from '../api.ts';
-import { logName, repairsLogName, formatValue, toLogOptions } from '../definition.ts';
-import { hasSameReplication, syncOf, toLegacyDefinition } from '../replication-settings.ts';
+import { logName, repairsLogName, formatValue, fromStoredDefinition, toLogOptions } from '../definition.ts';
+import { syncOf } from '../replication-settings.ts';
 import { heldTable, listStateDeletions } from '../opening/stream-rows.ts';
 import { outranks, type StreamPlace } from '../stream-directory.ts';
 import { StreamLeader } from '../stream-leader.ts';
@@ -34,11 +34,7 @@ const sufficientFreeBytes = 0x4000_0000;
 
 /** The row that a node stores for each replicated stream. */
 export interface HeldRow extends StreamMetadata {
-  /**
-   * Becomes 2 once the stream uses a feature that earlier releases do not know. Those then get no replica, and refuse
-   * to open the data directory.
-   */
-  readonly format: 1 | 2;
+  readonly format: 2;
   /** The random id of this replica. A node that lost its disk comes back with its old name, but as another replica. */
   readonly holder: string;
   readonly terms: readonly Term[];
@@ -69,17 +65,17 @@ export interface HeldRow extends StreamMetadata {
   readonly recorded?: { readonly untilMs: number; readonly next: number };
 }
 
-/** Throws `incompatible` for the row of a newer release. */
+/** Decodes a row. Format 1 has the same fields as format 2. Throws `incompatible` for the row of a newer release. */
 export function bytesToHeldRow(stream: string, bytes: Uint8Array): HeldRow {
   const row: unknown = JSON.parse(bytesToText(bytes));
-  if (isHeldRow(row)) return row;
+  if (isHeldRow(row)) return { ...row, format: 2, definition: fromStoredDefinition(row.definition) };
   throw new ClusterError(
     'incompatible',
     `a newer release wrote stream ${stream} in this data directory: update scalebus`,
   );
 }
 
-function isHeldRow(row: unknown): row is HeldRow {
+function isHeldRow(row: unknown): row is Omit<HeldRow, 'format'> {
   return typeof row === 'object' && row !== null && 'format' in row && (row.format === 1 || row.format === 2);
 }
 
@@ -88,10 +84,8 @@ export function rowChangesForDefinition(
   { definition: old, isGrowing }: HeldRow,
   definition: StreamDefinition,
 ): Partial<HeldRow> {
-  // The row keeps its format if the replication is unchanged, and older releases understand the new definition.
-  if (hasSameReplication(old, definition) && toLegacyDefinition(definition) === definition) return {};
   const grows = (isGrowing === true || (old.copies ?? 1) === 1) && (definition.copies ?? 1) > 1;
-  return { format: 2, isGrowing: grows ? true : undefined };
+  return { isGrowing: grows ? true : undefined };
 }
 
 /**
@@ -399,13 +393,13 @@ export class HeldStream {
    * Adopts the id and the definition of the leader, of whose log the local one is a prefix. Resolves with false if the
    * leader has a different stream.
    */
-  async follow({ id, definition }: StreamMetadata, format: 2 | undefined): Promise<boolean> {
+  async follow({ id, definition }: StreamMetadata): Promise<boolean> {
     // A stream that was in use after a removal continues under the next id.
     if (id === toNextId(this.#row.id)) await this.save({ id });
     if (id !== this.#row.id) return false;
-    if (formatValue(definition) !== formatValue(this.#row.definition) || (format ?? 1) > this.#row.format) {
+    if (formatValue(definition) !== formatValue(this.#row.definition)) {
       this.#parts.local.owners?.noteChange(this.#row.stream, this.#row.definition, definition);
-      await this.save({ definition, format: format ?? this.#row.format });
+      await this.save({ definition });
       await this.reopenIntact();
     }
     return true;
@@ -465,10 +459,7 @@ export class HeldStream {
     return keepFileReserve(this.#parts, update.batches, () => this.#storeUpdate(update, isFirst));
   }
 
-  async #storeUpdate(
-    { first, released = first, batches, changes, terms }: ReplicationUpdate,
-    isFirst: boolean,
-  ): Promise<void> {
+  async #storeUpdate({ first, released, batches, changes, terms }: ReplicationUpdate, isFirst: boolean): Promise<void> {
     const { store, local } = this.#parts;
     const { stream, definition } = this.#row;
     // Store terms before their records, which would otherwise count as records of the previous term.

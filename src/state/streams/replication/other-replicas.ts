@@ -1,6 +1,6 @@
 import { findFork, replicasOfTerm, isBetterLeader, reachedTerms, type Candidate } from '../machine/term-history.ts';
 import type { ReplicationParts } from './replication-context.ts';
-import type { ReplicaStatus, LeaderStatus, RemovalNote, WaitingStatus } from './replication-peer.ts';
+import type { ReplicaStatus, RemovalNote, WaitingStatus } from './replication-peer.ts';
 import type { HeldRow } from './held-stream.ts';
 
 /** A node's response to `status`. */
@@ -8,15 +8,6 @@ interface StatusResponse {
   readonly node: string;
   /** `undefined` if the node did not respond. */
   readonly status: ReplicaStatus | undefined;
-}
-
-/**
- * Whether another node's status is about the same stream as this replica's `row`. It is not if nodes that did not know
- * this stream have defined one with the same name. Earlier releases send no id, so a shared term decides for them.
- */
-export function isSameStream(row: HeldRow, { id, terms }: LeaderStatus | WaitingStatus): boolean {
-  if (id !== undefined) return id === row.id;
-  return row.terms.length === 0 || terms.some((term) => row.terms.some((own) => own.id === term.id));
 }
 
 /**
@@ -46,8 +37,8 @@ export class OtherReplicas {
   readonly hasLeader: boolean;
   /** The other nodes that have the stream and do not lead it. */
   readonly replicas: readonly Candidate[];
-  /** The replica ids of the nodes that have the stream; `undefined` for a node of an earlier release. */
-  readonly ids: readonly (string | undefined)[];
+  /** The replica ids of the nodes that have the stream. */
+  readonly ids: readonly string[];
   /**
    * The ids of the replicas that have had every confirmed record at some time since their start, so their disks are
    * neither restored nor truncated.
@@ -56,7 +47,7 @@ export class OtherReplicas {
   /** Replicas that rank above this node in the leader election. */
   readonly higherRanked: readonly (Candidate & WaitingStatus)[];
   /** The ids of the higher-ranked replicas that have records which this node is missing. */
-  readonly ahead: readonly (string | undefined)[];
+  readonly ahead: readonly string[];
   /** Nodes that may have every confirmed record according to this node's terms, but did not report a replica. */
   readonly missing: readonly string[];
   /**
@@ -67,9 +58,10 @@ export class OtherReplicas {
 
   constructor(row: HeldRow, self: Candidate, queried: readonly StatusResponse[]) {
     const responses = queried.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
+    // A status has another `id` if nodes that did not know this stream have defined one with the same name.
     const replicas = responses.flatMap(({ node, status }) => {
       // The kind `holder` is a replica that is not the leader, and `home` is the leader.
-      return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
+      return status.kind === 'holder' && status.id === row.id ? [{ node, ...status }] : [];
     });
     const lastTermNodes = row.terms.slice(-1).flatMap(replicasOfTerm);
     this.offline = lastTermNodes.filter((name) => name !== self.node && !responses.some(({ node }) => node === name));
@@ -83,18 +75,16 @@ export class OtherReplicas {
       !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
     this.accountedFor = responses.filter(isAccountedFor).map(({ node }) => node);
     this.removals = responses.flatMap(({ status }) => (status.kind === 'removed' ? [status] : []));
-    this.hasLeader = responses.some(({ status }) => {
-      if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
-      return isSameStream(row, status);
-    });
+    this.hasLeader = responses.some(
+      ({ status }) =>
+        status.kind === 'home' && status.id === row.id && (status.isStrict || row.definition.strict !== true),
+    );
     this.replicas = replicas;
     this.ids = replicas.map(({ holder: replica }) => replica);
-    this.proven = replicas.filter(({ isProven }) => isProven === true).flatMap(({ holder: replica }) => replica ?? []);
-    // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.
-    const ranksCorruption = replicas.every(({ isDamaged }) => isDamaged !== undefined);
+    this.proven = replicas.filter(({ isProven }) => isProven).map(({ holder: replica }) => replica);
     // A leader that hands over names its `successor`. Sorting makes all nodes pick the same one if there are several.
-    const [successor] = ranksCorruption ? [self, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
-    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, self, ranksCorruption, successor));
+    const [successor] = [self, ...replicas].flatMap((one) => one.successor ?? []).toSorted();
+    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, self, successor));
     this.ahead = this.higherRanked
       .filter((one) => findFork(self, one) < one.next)
       .map(({ holder: replica }) => replica);

@@ -70,7 +70,7 @@ export class RemovedStreams {
    * Returns true if `leader` serves a removed stream, and notifies it. A lost notification is repeated at the next
    * contact.
    */
-  notifyIfRemoved(leader: string, stream: string, id = ''): boolean {
+  notifyIfRemoved(leader: string, stream: string, id: string): boolean {
     const tombstone = this.find(id);
     if (tombstone === undefined) return false;
     // If an unreplicated stream has since been created under this name, it is about to hand its records over to that
@@ -118,13 +118,13 @@ export class RemovedStreams {
       await localDeletion;
       return;
     }
-    const responses = new Map<string, DropResponse | undefined>();
+    const responses = new Map<string, DropResponse>();
     const removal = { stream, id, ...this.find(id) };
     const notify = async (node: string): Promise<unknown> => responses.set(node, await peer(node).drop(removal));
     await Promise.allSettled([this.#storeTombstone(id), ...dataNodes().map(({ name }) => notify(name))]);
     await localDeletion;
     // `isNoted` means that the node has stored the tombstone. One stored tombstone is enough.
-    if ([...responses.values()].some((response) => response?.isNoted === true)) return;
+    if ([...responses.values()].some(({ isNoted }) => isNoted)) return;
     await local.closed.whenDeleted(stream);
     // No other node has the tombstone, so this node must store it. A failure to store it is tolerated only if all
     // replicas have deleted their files, because then none can bring the stream back.
@@ -139,7 +139,7 @@ export class RemovedStreams {
         ),
       )
       .flatMap(replicasOfTerm);
-    const hasDeleted = (node: string): boolean => responses.has(node) && responses.get(node)?.isDeleted !== false;
+    const hasDeleted = (node: string): boolean => responses.get(node)?.isDeleted === true;
     await this.#storeTombstone(id).catch((error: unknown) => {
       if (!replicas.every((node) => node === self || hasDeleted(node))) throw unstoredRemovalError(stream, error);
     });
@@ -229,7 +229,10 @@ export class RemovedStreams {
   }
 }
 
-/** Splits a stored tombstone into `[removing node, history, time in ms]`. Those of earlier releases may be empty. */
+/**
+ * Splits a stored tombstone into `[removing node, history, time in ms]`. One that an earlier release stored may be
+ * empty.
+ */
 function splitTombstone(bytes: Uint8Array): readonly (string | undefined)[] {
   return bytesToText(bytes)
     .split('\n')

@@ -202,8 +202,7 @@ export class Repairs {
     if (this.#isClosed) return [];
     const records = responses.map(leadingRecords).find((batches) => batches.length > 0);
     if (records !== undefined) return (await this.#withLog((log) => this.#store(log, corrupt.first, records))) ?? [];
-    // A node of an earlier release always rejects the call, so it cannot be required.
-    const requiredResult = results[nodes.findIndex(({ name, isCurrent }) => name === required && isCurrent)];
+    const requiredResult = results[nodes.findIndex(({ name }) => name === required)];
     if (requiredResult?.status === 'rejected') throw requiredResult.reason;
     // No replica has the first record. Report the range only up to the earliest end of their gaps, because that replica
     // may have the records after it.

@@ -1,7 +1,6 @@
 import { ClusterError } from '../../../base/errors.ts';
 import { expectedAtStop } from '../../../base/expected-at-stop.ts';
 import { isTransient } from '../../../base/failures.ts';
-import { findMissingCapability } from '../../../host/capabilities.ts';
 import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.ts';
 import type { HostedStream } from '../hosted-stream.ts';
 import type { FollowerNames } from '../stream-directory.ts';
@@ -325,13 +324,11 @@ export class ReplicatedLeader {
    * sent, and so would never shrink. If the local disk hangs, any electable node will do.
    */
   #findSuccessorsForBadDisk(): readonly string[] {
-    const { directory, dataNodes } = this.#parts;
+    const { directory } = this.#parts;
     const { stream } = this.#held.row;
     if (this.#diskMonitor.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
-    // Earlier releases do not announce their work, so their nodes count as able.
-    const olderNodes = findMissingCapability(dataNodes(), ({ isCurrent }) => isCurrent);
-    const eligible = new Set([...directory.findPreferredLeaders(stream), ...olderNodes]);
-    return this.#electable.filter((name) => eligible.has(name));
+    const eligible = directory.findPreferredLeaders(stream);
+    return this.#electable.filter((name) => eligible.includes(name));
   }
 
   /**

@@ -6,7 +6,7 @@ import { waitUntil } from '../../../base/time/waiting.ts';
 import type { StateChange } from '../../../io/storage/state-store.ts';
 import type { StreamDefinition } from '../api.ts';
 import { checkSameDefinition } from '../definition.ts';
-import { toLegacyDefinition } from '../replication-settings.ts';
+import { fromStoredDefinition } from '../definition.ts';
 import type { AdoptedStream, ReplicatedStreamManager } from '../stream-context.ts';
 import type { ReplicationParts } from './replication-context.ts';
 import type {
@@ -208,12 +208,14 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
 
   /** Called by a leader to begin a replication session with this node, which creates its replica if it has none. */
   async open(request: ReplicationRequest): Promise<ReplicationStart> {
-    const { stream, id, definition, createdMs, home: leader, format } = request;
+    const { stream, id, createdMs, home: leader } = request;
+    const definition = fromStoredDefinition(request.definition);
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === leader;
     await waitUntil(clock, announceWaitMs, isKnown, (done) => directory.listen(done));
     if (this.#removed.notifyIfRemoved(leader, stream, id)) throw this.#busyError(stream);
-    return (this.#replicas.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
+    const replica = this.#replicas.get(stream) ?? this.#addNew({ stream, id, definition, createdMs });
+    return replica.follow({ ...request, definition });
   }
 
   async update(update: ReplicationUpdate): Promise<void> {
@@ -281,12 +283,10 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     throw new ClusterError('unavailable', `node ${this.#parts.self} has no replica of stream ${stream}`);
   }
 
-  #addNew(metadata: StreamMetadata, format?: 2): StreamReplica {
+  #addNew(metadata: StreamMetadata): StreamReplica {
     const { local, newId } = this.#parts;
     if (this.#isStopping || local.usesLog(metadata.stream)) throw this.#busyError(metadata.stream);
-    // Format 2 is for definitions that older releases do not understand.
-    const formatMin = toLegacyDefinition(metadata.definition) === metadata.definition ? 1 : 2;
-    return this.#add({ format: format ?? formatMin, ...metadata, holder: newId(), terms: [] });
+    return this.#add({ format: 2, ...metadata, holder: newId(), terms: [] });
   }
 
   #busyError(stream: string): ClusterError {

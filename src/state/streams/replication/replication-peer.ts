@@ -29,12 +29,9 @@ export interface StreamIdentity {
 
 /** The tombstone of a removed stream. */
 export interface RemovalNote {
-  /**
-   * A node that has not been a replica since the removal, preferably the one that removed the stream. Earlier releases
-   * omit it.
-   */
+  /** A node that has not been a replica since the removal, preferably the one that removed the stream. */
   readonly by?: string | undefined;
-  /** The terms that the removing node knew, encoded by `termsToHistory`. Earlier releases omit it. */
+  /** The terms that the removing node knew, encoded by `termsToHistory`. */
   readonly history?: string | undefined;
 }
 
@@ -43,10 +40,7 @@ export interface Removal extends StreamIdentity, RemovalNote {}
 
 /** Queries a node's `ReplicaStatus` for a stream. */
 export interface StatusRequest extends StreamIdentity {
-  /**
-   * The name of the calling node, if it has lost files. A leader then drops it as a follower. Earlier releases ignore
-   * this.
-   */
+  /** The name of the calling node, if it has lost files. A leader then drops it as a follower. */
   readonly resigning?: string | undefined;
 }
 
@@ -65,28 +59,25 @@ export interface StreamMetadata extends StreamIdentity {
 /** The status of the leader (`home`). */
 export interface LeaderStatus extends TermHistory, FollowerNames {
   readonly kind: 'home';
-  /**
-   * True if the stream is strict: the registry names its leader, so that it never has two. Earlier releases omit this
-   * field.
-   */
-  readonly isStrict?: boolean;
-  /** The id of the stream. Earlier releases omit it. */
-  readonly id?: string;
+  /** True if the stream is strict: the registry names its leader, so that it never has two. */
+  readonly isStrict: boolean;
+  /** The id of the stream. */
+  readonly id: string;
 }
 
-/** The status of a replica that is not the leader (`holder` on the wire). Earlier releases send only the history. */
+/** The status of a replica that is not the leader (`holder` on the wire). */
 export interface WaitingStatus extends TermHistory {
   readonly kind: 'holder';
-  readonly id?: string;
+  readonly id: string;
   /** The random id of the replica, which changes when the node loses its files. */
-  readonly holder?: string;
+  readonly holder: string;
   /** True if the replica's consumers and positions may be incomplete because of corruption. */
-  readonly isDamaged?: boolean;
+  readonly isDamaged: boolean;
   /**
    * True if the replica has had every confirmed record at some time since its start, so its disk is neither restored
    * nor truncated.
    */
-  readonly isProven?: boolean;
+  readonly isProven: boolean;
   /** The node to which this former leader has just handed the stream over. */
   readonly successor?: string | undefined;
 }
@@ -125,8 +116,6 @@ export interface CheckedRange {
 export interface ReplicationRequest extends StreamMetadata {
   /** The name of the leader. */
   readonly home: string;
-  /** The storage format of the stream, omitted if it is 1. Format 2 uses features that earlier releases do not know. */
-  readonly format?: 2;
   /** Random id of the new session. The follower rejects updates of earlier sessions. */
   readonly session: string;
 }
@@ -136,12 +125,9 @@ export interface ReplicationStart {
   readonly next: number;
   /** The random id of the replica, which changes when the node loses its files. */
   readonly holder: string;
-  /** The random id of the replica's current run, which lasts from its start to its stop. Earlier releases omit it. */
-  readonly run?: string;
-  /**
-   * The follower's disk is low, so it would delete hidden records immediately. Earlier releases omit this, and never
-   * send such records.
-   */
+  /** The random id of the replica's current run, which lasts from its start to its stop. */
+  readonly run: string;
+  /** The follower's disk is low, so it would delete hidden records immediately. */
   readonly skipsHidden?: true;
 }
 
@@ -153,20 +139,17 @@ export interface ReplicationUpdate {
   readonly first: number;
   /**
    * The follower may delete the records before this sequence. It is below `first` if records are hidden, or if the
-   * leader has deleted records only because of its limits or a full disk. Earlier releases omit it.
+   * leader has deleted records only because of its limits or a full disk.
    */
-  readonly released?: number;
-  /**
-   * The grace period of the leader's log, which the follower's view of the resources may not show yet. Earlier releases
-   * omit and ignore it.
-   */
+  readonly released: number;
+  /** The grace period of the leader's log, which the follower's view of the resources may not show yet. */
   readonly grace?: LogGrace | undefined;
   readonly batches: readonly LogBatch[];
   /** Changes of consumers and positions. The first update of a session has the whole state. */
   readonly changes: readonly StateChange[];
   /** All terms. Set in the first update, and when a new term has begun. */
   readonly terms: readonly Term[] | undefined;
-  /** How far the leader knows the records to be confirmed, set when that has changed. Earlier releases omit it. */
+  /** How far the leader knows the records to be confirmed, set when that has changed. */
   readonly confirmed?: ConfirmedMark | undefined;
 }
 
@@ -217,17 +200,14 @@ export interface ReplicationPeer {
   standBy(request: StandbyRequest): Promise<void>;
   /** Notifies the follower that all events before the markers are stored as records. */
   endRecording(end: RecordingEnd): Promise<void>;
-  /** Fetches records for a replica whose own are corrupt. Earlier releases reject this call and `check`. */
+  /** Fetches records for a replica whose own are corrupt. */
   read(request: RangeRequest): Promise<HeldRecords>;
   /** Makes the node read the beginning of a range, and repair what it can. */
   check(request: RangeRequest): Promise<CheckedRange>;
-  /** Resolves if the follower can store a change now. Earlier releases reject this call. */
+  /** Resolves if the follower can store a change now. */
   tryDisk(request: DiskRequest): Promise<void>;
-  /** Notifies a node that the stream was removed. Earlier releases respond with `undefined`. */
-  drop(removal: Removal): Promise<DropResponse | undefined>;
-  /**
-   * Notifies a leader of a removal that it missed. If the stream is in use, it continues with a new id. Earlier
-   * releases reject this call.
-   */
+  /** Notifies a node that the stream was removed. */
+  drop(removal: Removal): Promise<DropResponse>;
+  /** Notifies a leader of a removal that it missed. If the stream is in use, it continues with a new id. */
   dropLate(removal: Removal): Promise<void>;
 }

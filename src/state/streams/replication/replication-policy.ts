@@ -1,5 +1,4 @@
 import type { ClusterError } from '../../../base/errors.ts';
-import { findMissingCapability } from '../../../host/capabilities.ts';
 import type { PartitionMove } from '../machine/partition-moves.ts';
 import { replicasOfTerm } from '../machine/term-history.ts';
 import type { DataNode } from '../stream-directory.ts';
@@ -140,8 +139,7 @@ export class ReplicationPolicy {
     const { stream } = this.#leader.held.row;
     // If this node has work that only the leader can do, the target must be able to continue it.
     const eligible = directory.isPreferredLeader(stream) ? directory.findPreferredLeaders(stream) : names;
-    // `isCurrent` is false for a node that runs an older release.
-    const electable = this.#choice.candidates().filter(({ name, isCurrent }) => isCurrent && names.includes(name));
+    const electable = this.#choice.candidates().filter(({ name }) => names.includes(name));
     return electable.find(({ name }) => eligible.includes(name) && (this.isLeaderAvoided || name === planned))?.name;
   }
 
@@ -200,9 +198,7 @@ export class ReplicationPolicy {
 
   /** Called when this node begins to shut down. */
   noteLeaving(): void {
-    // Leaving adds a second follower, which a node of an earlier release would misread. So it applies only if all nodes
-    // are current.
-    this.#isLeaving = findMissingCapability(this.#parts.dataNodes(), ({ isCurrent }) => isCurrent).length === 0;
+    this.#isLeaving = true;
     this.#rebalance = { kind: 'none' };
   }
 

@@ -87,9 +87,9 @@ export class ReplicationSender {
   }
 
   async open(hasLongTimeout: boolean): Promise<ReplicationStart> {
-    const { stream, id, definition, createdMs, format } = this.#held.row;
+    const { stream, id, definition, createdMs } = this.#held.row;
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
-    const start = await this.#beginCall(hasLongTimeout).open(format === 1 ? request : { ...request, format });
+    const start = await this.#beginCall(hasLongTimeout).open(request);
     this.#longCallStartMs = undefined;
     // A follower that is ahead would count as having the leader's next records, although it never received them.
     if (start.next > sendableEnd(this.#held.log)) {

@@ -109,10 +109,8 @@ export class SpaceSearch {
 
   /** Resolves with `undefined` if the query fails for a reason other than the node's disk. */
   async #hasSpace(node: string): Promise<boolean | undefined> {
-    const { dataNodes, peer, logger } = this.#parts;
+    const { peer, logger } = this.#parts;
     const { stream, id } = this.#held.row;
-    // Earlier releases do not support this query.
-    if (dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) return false;
     try {
       await peer(node).tryDisk({ stream, id, needsRoom: true });
       return true;

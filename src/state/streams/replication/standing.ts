@@ -52,17 +52,11 @@ function winsElection({ held, hasAllConfirmed, mayWait }: Standing, others: Othe
 }
 
 /** True if this node is an in-sync follower, and another node could replace it. */
-export function isReplaceableFollower(
-  { stream, format }: HeldRow,
-  { self, directory, dataNodes }: ReplicationParts,
-): boolean {
+export function isReplaceableFollower({ stream }: HeldRow, { self, directory, dataNodes }: ReplicationParts): boolean {
   const leaderInfo = directory.find(stream);
   // `present`: the leader (`home`) is online. `copies` are its in-sync followers.
   if (leaderInfo?.present !== true || leaderInfo.copies?.includes(self) !== true) return false;
-  return dataNodes().some(({ name, isLeaving, isCurrent }) => {
-    // A node of an older release (not `isCurrent`) can store only storage format 1.
-    return name !== leaderInfo.home && !isLeaving && (isCurrent || format === 1);
-  });
+  return dataNodes().some(({ name, isLeaving }) => name !== leaderInfo.home && !isLeaving);
 }
 
 /**

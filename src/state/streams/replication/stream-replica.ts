@@ -226,7 +226,7 @@ export class StreamReplica {
   }
 
   /** Serves a leader's `open` call: aligns the log with the leader's, and begins a session. */
-  follow({ home: leader, session, format, ...metadata }: ReplicationRequest): Promise<ReplicationStart> {
+  follow({ home: leader, session, ...metadata }: ReplicationRequest): Promise<ReplicationStart> {
     if (this.#isReopeningFailedLog) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
     }
@@ -240,7 +240,7 @@ export class StreamReplica {
       if (this.#held.hasMissingFiles || (await this.#align(leader, prefetchedEntry)) === undefined) {
         throw this.#createRefusalError();
       }
-      if (!(await this.#held.follow(metadata, format))) {
+      if (!(await this.#held.follow(metadata))) {
         // Both sides of a partition defined the stream, so the local one has another id. `#align` has submitted all its
         // records to the leader, so it can be deleted.
         await this.#delete();
@@ -648,7 +648,7 @@ export class StreamReplica {
     }
     // The registry must name the leader of a strict stream. Refuse a leader that has missed the change to strict, if
     // the registry lists this replica.
-    if (status.isStrict !== false) await this.#entryIfStrict?.checkLeader(leader, status.terms, prefetchedEntry);
+    if (status.isStrict) await this.#entryIfStrict?.checkLeader(leader, status.terms, prefetchedEntry);
     else if ((await this.#entryIfStrict?.isListed(this.row)) === true) throw this.#createRefusalError();
     this.#registryEntry.clearWarning();
     this.#held.wasLeader = false;

@@ -19,13 +19,12 @@ interface Entry {
   readonly term: string;
   /** The ids of the in-sync replicas, which have every confirmed record. */
   readonly holders: readonly string[];
-  /** The node of each replica id. Earlier releases omit it. */
-  readonly nodes?: Readonly<Record<string, string>> | undefined;
+  /** The node of each replica id, if it is known. */
+  readonly nodes: Readonly<Record<string, string>>;
   /**
-   * For each replica, the id of its run (the time from its start to its stop) in which it was listed. A leader of an
-   * earlier release drops them when it takes over.
+   * For each replica, the id of its run (the time from its start to its stop) in which it was listed, if that is known.
    */
-  readonly runs?: Readonly<Record<string, string>> | undefined;
+  readonly runs: Readonly<Record<string, string>>;
   /** Set while the leader has not listed its followers yet, and so has acknowledged no append. */
   readonly isIdle?: true | undefined;
   /**
@@ -38,8 +37,13 @@ interface Entry {
    * A term's number is the revision of the entry plus this offset. The offset keeps term numbers growing when the
    * registry is replaced, and its revisions start at 1 again.
    */
-  readonly base?: number;
+  readonly base: number;
 }
+
+type DefaultedField = 'nodes' | 'runs' | 'base';
+
+/** An entry as the registry has it. One that an operator or an earlier release has written lacks some fields. */
+type StoredEntry = Omit<Entry, DefaultedField> & Partial<Pick<Entry, DefaultedField>>;
 
 /** The entry, if there is one, and its revision, which is 0 otherwise. */
 export interface FoundEntry {
@@ -64,10 +68,9 @@ interface NamedReplica {
 /** The inputs of the decision whether this node may take over from another leader. */
 export interface ElectionResult {
   /**
-   * The responses of the other nodes. `ids` are the replicas that they reported (`undefined` for an earlier release),
-   * and `ahead` those with more records. `missing` are the nodes that may have all confirmed records but reported no
-   * replica, and `hasPartner` is true if such a node did report one. `working` are the nodes that responded and are
-   * neither failing nor stopping.
+   * The responses of the other nodes. `ids` are the replicas that they reported, and `ahead` those with more records.
+   * `missing` are the nodes that may have all confirmed records but reported no replica, and `hasPartner` is true if
+   * such a node did report one. `working` are the nodes that responded and are neither failing nor stopping.
    */
   readonly others: OtherReplicas;
   /** True if the current leader has a younger stream of the same name. */
@@ -157,7 +160,7 @@ export class StrictEntry {
     // Keep the list if it includes this replica. Otherwise start a new one with only this replica.
     const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
     const list = { holders: replicas, nodes, runs };
-    const base = entry === undefined ? lastTermNumber : (entry.base ?? 0);
+    const base = entry?.base ?? lastTermNumber;
     const isLargeCluster = this.#computeIsLargeCluster(found);
     const newEntry: Entry = { format: 1, id, home: self, term: termId, ...list, base, isIdle: true, isLargeCluster };
     const untilMs = clock.now() + entryCacheMs;
@@ -196,7 +199,7 @@ export class StrictEntry {
       );
     }
     const list = toList([{ name: self, holder: replica }]);
-    await this.#write({ format: 1, id, term: '', ...entry, home: self, ...list }, revision);
+    await this.#write({ format: 1, id, term: '', base: 0, ...entry, home: self, ...list }, revision);
   }
 
   async isListed({ id, holder: replica }: HeldRow): Promise<boolean> {
@@ -303,7 +306,7 @@ export class StrictEntry {
     if (!awaitsRegisteredLeader || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
     // The new leader does not respond while it opens its log.
     if (!others.responded.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
-    return others.ids.some((id) => id !== undefined && entry.nodes?.[id] === entry.home);
+    return others.ids.some((id) => entry.nodes[id] === entry.home);
   }
 
   /**
@@ -357,7 +360,7 @@ export class StrictEntry {
   ): Promise<readonly string[]> {
     if (entry === undefined) throw this.#refusal('the registry does not know it');
     if (entry.holders.includes(replica)) return [];
-    if (terms.length === 0 && (await isAllLost(this.#parts.registry, entry))) return Object.values(entry.nodes ?? {});
+    if (terms.length === 0 && (await isAllLost(this.#parts.registry, entry))) return Object.values(entry.nodes);
     throw this.#unlistedError(entry);
   }
 
@@ -379,8 +382,8 @@ export class StrictEntry {
     { others, history, isProven }: ElectionResult,
   ): readonly string[] {
     const otherListedIds = entry.holders.filter((one) => one !== replica);
-    const otherListedNodes = otherListedIds.flatMap((one) => entry.nodes?.[one] ?? []);
-    // An entry of an earlier release has no node names, so use its leader and the nodes from the local terms.
+    const otherListedNodes = otherListedIds.flatMap((one) => entry.nodes[one] ?? []);
+    // If the entry lacks node names, use its leader and the nodes from the local terms.
     const nodes =
       otherListedNodes.length === otherListedIds.length
         ? otherListedNodes
@@ -390,8 +393,7 @@ export class StrictEntry {
     // records up to the start of that leader's term has every confirmed record.
     const hasAllConfirmed =
       isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
-    // A replica of an earlier release reports no id, and is trusted.
-    if (hasAllConfirmed || others.ids.includes(undefined) || otherListedIds.some((id) => others.proven.includes(id))) {
+    if (hasAllConfirmed || otherListedIds.some((id) => others.proven.includes(id))) {
       return [];
     }
     // A node that responds without its replica has lost its disk, so it is not awaited.
@@ -423,7 +425,7 @@ export class StrictEntry {
     const offline = awaited.filter((node) => !storingMembers().includes(node));
     const nodes = (offline.length > 0 ? offline : awaited).join(' and ');
     const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
-    const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
+    const entry: StoredEntry = { format: 1, id, home: self, term: '', holders: [replica] };
     const isOfflineOrWorking = (node: string): boolean => offline.includes(node) || others.working.includes(node);
     const isBestAvailable = awaited.every(isOfflineOrWorking) && others.ahead.length === 0;
     const overrideAdvice = ` To continue with the records of ${self} for this stream alone, and discard any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
@@ -484,8 +486,8 @@ export class StrictEntry {
   async #read(): Promise<FoundEntry> {
     const found = await this.#parts.registry.get(this.#path);
     if (found === undefined) return { entry: undefined, revision: 0 };
-    const entry: unknown = JSON.parse(found.value);
-    if (isEntry(entry)) return { entry, revision: found.revision };
+    const entry = jsonToEntry(found.value);
+    if (entry !== undefined) return { entry, revision: found.revision };
     throw new ClusterError('incompatible', `${this.#path} in the registry has an unknown format: update scalebus`);
   }
 
@@ -502,8 +504,8 @@ export class StrictEntry {
 /** True if the registry lists replicas for a stream, and all their nodes are declared lost. */
 export async function areReplicasLost(registry: ReplicationParts['registry'], stream: string): Promise<boolean> {
   const found = await registry.get(pathOf(stream));
-  const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
-  return isEntry(entry) && isAllLost(registry, entry);
+  const entry = found && jsonToEntry(found.value);
+  return entry !== undefined && isAllLost(registry, entry);
 }
 
 /** Returns a node that the registry lists for a stream, and that is not declared lost. */
@@ -512,9 +514,9 @@ export async function findListedNode(
   stream: string,
 ): Promise<string | undefined> {
   const found = await registry.get(pathOf(stream));
-  const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
-  if (!isEntry(entry)) return undefined;
-  const nodes = [...new Set([entry.home, ...Object.values(entry.nodes ?? {})])];
+  const entry = found && jsonToEntry(found.value);
+  if (entry === undefined) return undefined;
+  const nodes = [...new Set([entry.home, ...Object.values(entry.nodes)])];
   const lost = await findLost(registry, nodes);
   return nodes.find((node) => !lost.includes(node));
 }
@@ -523,7 +525,7 @@ async function isAllLost(
   registry: ReplicationParts['registry'],
   { holders: replicas, nodes }: Entry,
 ): Promise<boolean> {
-  const names = replicas.flatMap((one) => nodes?.[one] ?? []);
+  const names = replicas.flatMap((one) => nodes[one] ?? []);
   return (await findLost(registry, names)).length === replicas.length;
 }
 
@@ -548,7 +550,7 @@ function proveByGracefulStop(
   election: ElectionResult,
 ): ElectionResult {
   const { stoppedRun } = election;
-  const isIntact = stoppedRun !== undefined && entry?.runs?.[replica] === stoppedRun;
+  const isIntact = stoppedRun !== undefined && entry?.runs[replica] === stoppedRun;
   return isIntact ? { ...election, isProven: true } : election;
 }
 
@@ -563,10 +565,9 @@ function mustYield(
   { others, isProven, defersToHigherRanked }: ElectionResult,
 ): boolean {
   if (entry?.id !== id) return entry === undefined && others.higherRanked.length > 0;
-  // A replica of an earlier release reports no id, and counts as listed.
-  const isListed = (replica: string | undefined): boolean => replica === undefined || entry.holders.includes(replica);
+  const isListed = (replica: string): boolean => entry.holders.includes(replica);
   if (defersToHigherRanked && others.higherRanked.some(({ holder: replica }) => isListed(replica))) return true;
-  return !isProven && others.ahead.some((replica) => replica !== undefined && isListed(replica));
+  return !isProven && others.ahead.some(isListed);
 }
 
 /**
@@ -575,7 +576,7 @@ function mustYield(
  */
 function hasHigherRanked(row: HeldRow, entry: Entry | undefined, { higherRanked }: OtherReplicas): boolean {
   if (entry?.holders.includes(row.holder) !== true) return higherRanked.length > 0;
-  return higherRanked.some(({ holder: replica }) => replica === undefined || entry.holders.includes(replica));
+  return higherRanked.some(({ holder: replica }) => entry.holders.includes(replica));
 }
 
 function toList(replicas: readonly NamedReplica[]): Pick<Entry, 'holders' | 'nodes' | 'runs'> {
@@ -586,7 +587,15 @@ function toList(replicas: readonly NamedReplica[]): Pick<Entry, 'holders' | 'nod
   return { holders: replicas.map(({ holder: replica }) => replica), nodes, runs };
 }
 
-function isEntry(entry: unknown): entry is Entry {
+/** Returns `undefined` for an unknown format. */
+function jsonToEntry(json: string): Entry | undefined {
+  const stored: unknown = JSON.parse(json);
+  return isStoredEntry(stored)
+    ? { ...stored, nodes: stored.nodes ?? {}, runs: stored.runs ?? {}, base: stored.base ?? 0 }
+    : undefined;
+}
+
+function isStoredEntry(entry: unknown): entry is StoredEntry {
   return typeof entry === 'object' && entry !== null && 'format' in entry && entry.format === 1;
 }
 

@@ -9,7 +9,6 @@ import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed 
 import { type ReplicationParts, updateBytes } from './replication-context.ts';
 import type { LeaderStatus } from './replication-peer.ts';
 import type { HeldRow, HeldStream } from './held-stream.ts';
-import { isSameStream } from './other-replicas.ts';
 import type { StrictEntry } from './strict-entry.ts';
 
 /** The log message for each kind of tail. */
@@ -30,9 +29,9 @@ function classifyTail(
   leader: LeaderStatus,
   fork: number,
 ): keyof typeof tailMessages {
-  if (!isSameStream(row, leader)) return 'forked';
+  if (leader.id !== row.id) return 'forked';
   if (hasLeaderLostTail(localHistory, leader)) return 'lost';
-  const isStrict = row.definition.strict === true && leader.isStrict !== false;
+  const isStrict = row.definition.strict === true && leader.isStrict;
   // Without `strict`, the tail counts as unconfirmed only if every write was synced, and the terms prove that it got no
   // receipt.
   if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(localHistory, leader))) return 'forked';

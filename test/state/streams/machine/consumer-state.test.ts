@@ -13,7 +13,7 @@ describe('the stored state of a consumer', () => {
   const note = { sequence: 5, attempt: 2, crashes: 1, remainingDelayMs: 3000 };
   const bytes = notesToBytes([note], 10_000);
 
-  it('has the encoding that earlier releases read and write', () => {
+  it('has the stored encoding', () => {
     const stored = Uint8Array.of(1, 9, 1, 5, 2);
     assert.deepEqual([...consumerStateToBytes({ position: 9, open })], [...stored]);
     assert.deepEqual(bytesToConsumerState(stored), { position: 9, open });
@@ -24,7 +24,7 @@ describe('the stored state of a consumer', () => {
     assert.deepEqual(rests, [3000, 2000, 0]);
   });
 
-  it('drops a note whose event an earlier release has finished or delivered again', () => {
+  it('drops a note whose event was finished or delivered again', () => {
     assert.deepEqual(bytesToNotes(bytes, open, 10_000), [note]);
     for (const later of [[], [{ sequence: 5, attempt: 3 }]]) assert.deepEqual(bytesToNotes(bytes, later, 10_000), []);
   });

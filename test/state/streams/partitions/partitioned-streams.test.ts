@@ -4,7 +4,6 @@ import { must } from '../../../../src/base/assert.ts';
 import { findKeyPartition } from '../../../../src/base/partition.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
-import { partitionsCapability } from '../../../../src/host/member-traits.ts';
 import type { EventStream, Streams, StreamSettings } from '../../../../src/state/streams/api.ts';
 import { streamToLines } from '../../../../src/state/streams/commands/stream-lines.ts';
 import { streams } from '../../../../src/state/streams/feature.ts';
@@ -123,10 +122,6 @@ describe('a partitioned stream', () => {
       [() => on('b').define('new', { keyLevels: 2 }), /only with partitions/],
     ];
     for (const [call, message] of refusals) await assert.rejects(settle(call()), { code: 'invalid-options', message });
-    const capabilities: unknown = nodes.cluster.node('b').parts.links().findLink('c')?.peer.capabilities;
-    assert.ok(capabilities instanceof Set && capabilities.delete(partitionsCapability));
-    const message = /node c has an earlier release/;
-    await assert.rejects(settle(on('b').define('new', { partitions: 2 })), { code: 'incompatible', message });
     assert.deepEqual(await listNames('a'), ['jobs', 'plain', 'taken.part-1']);
   });
 

@@ -98,7 +98,6 @@ export class RegistryLab {
         createId: () => this.#createId(),
         initialVoters: this.firstVoters,
         announcedVoters: () => [],
-        canReadExemptCommits: () => true,
         snapshotBytes: this.#snapshotBytes,
       },
       ({ role, term, voter }) => {

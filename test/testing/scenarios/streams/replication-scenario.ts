@@ -72,7 +72,7 @@ const sources = [{ edge: '*', stream: 'jobs' }];
  */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const recoveryMaxMs = 180_000;
-const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
+const consumerOptions = { ackWaitMs: 3000, retry: { attempts: 1000, backoffMs: 100, backoffMaxMs: 1000 } } as const;
 
 /**
  * One run of the replication scenario. All nodes and an edge append to the stream `jobs`, and the nodes share one

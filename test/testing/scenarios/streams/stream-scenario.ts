@@ -23,7 +23,7 @@ const injectedFaultKinds = ['kills', 'powerFailures', 'partitions', 'losses', 's
 const chaosSteps = 14;
 /** Longest time after the last fault until all records are handled. It allows for the backoff between deliveries. */
 const recoveryMaxMs = 300_000;
-const consumerOptions = { ackWaitMs: 5000, retryMs: 100, retryMaxMs: 2000, attemptsMax: 1000 } as const;
+const consumerOptions = { ackWaitMs: 5000, retry: { attempts: 1000, backoffMs: 100, backoffMaxMs: 2000 } } as const;
 
 /**
  * One run of the scenario. Besides outright failures, it injects gray failures: a slow disk or a flapping network on a
