@@ -11,8 +11,6 @@ copies: 1
 # The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
 key: !file secrets/cluster-key
 dataKeyFile: secrets/data-key
-# Only old releases need the old handshake, which helps strangers to guess the cluster key.
-refuseOldHandshake: true
 # An event fails if the expressions of a rule would hold up the node.
 resources: { expressionStepsMax: 2000000 }
 

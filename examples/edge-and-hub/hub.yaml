@@ -6,7 +6,6 @@ data: data/hub
 registry: true
 key: ${HUB_CLUSTER_KEY}
 dataKey: ${HUB_DATA_KEY}
-refuseOldHandshake: true
 # A history of the same name at the edge sends all its readings here.
 history: true
 accounts:

@@ -119,7 +119,7 @@ function findMissingFiles({ node, http, mqtt, registryConfig }: NodeConfig): rea
   const pathsByField = {
     tls: pemsOf(node.tls),
     'httpCert or httpKey': pemsOf(http?.tls),
-    'httpOidc.tls': [http?.oidc?.ca, ...pemsOf(http?.oidc?.tls)],
+    'httpOidc.tls': pemsOf(http?.oidc?.tls),
     'mqttBroker.tls': pemsOf(mqtt?.tls),
     'mqttPasswords or a login': brokerAndListeners
       .flatMap((brokerOrListener) => readField(brokerOrListener, 'logins'))

@@ -14,9 +14,7 @@ import {
   findRunningNode,
   type NetworkDeps,
 } from '../features/operations/network-checks.ts';
-import { compareVersions, describeVersion, versionsCheck } from '../host/operations-service/version-checks.ts';
-import type { ServiceInstance } from '../cluster/rpc/api.ts';
-import { nodeServiceName } from '../host/node-version.ts';
+import { describeVersion } from '../host/operations-service/version-checks.ts';
 import { resolveNodeOptions } from '../node/options/node-options.ts';
 import { countProcesses } from '../node/processes/supervise.ts';
 import { type Flags, readVariable } from '../config/settings.ts';
@@ -123,12 +121,6 @@ async function fetchConsoleFindings(login: Login, terminal: Terminal): Promise<r
   try {
     const client = openClient(login, terminal);
     const findings = await client.request<Finding[]>('doctor', undefined, 10_000);
-    // The findings normally include a comparison of the versions of all nodes. A node of release 0.1.0 omits it, so
-    // compare them here. Each node publishes its version in the tags of its built-in service.
-    if (!findings.some(({ check }) => check === versionsCheck)) {
-      const instances = await client.request<readonly ServiceInstance[]>('services', undefined, 10_000);
-      findings.push(compareVersions(instances.filter(({ service }) => service.name === nodeServiceName)));
-    }
     return findings.map((finding) => Object.assign(finding, { check: `${finding.check} at ${login.url}` }));
   } catch (error) {
     return [

@@ -18,24 +18,18 @@ export function toTenantNode(node: ConsoleNode, tenant: string, operations: read
   return { name, state, startup, cluster, bus: toTenantBus(node.bus, tenant), rpc, members: () => [] };
 }
 
-function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: readonly Operation[]): RpcApi {
+function toTenantRpc({ rpc }: ConsoleNode, tenant: string, operations: readonly Operation[]): RpcApi {
   const findRule = (service: string, method: string): TenantCall<unknown, unknown> => {
     const rule = operations.find(({ wire }) => wire?.service.name === service && wire.name === method)?.tenants;
     if (typeof rule !== 'object') throw notForTenants();
     return rule;
   };
-  // A method that is marked `isLocal` always runs on this node, whichever node the tenant has requested.
-  const routeOptions = ({ isLocal }: TenantCall<unknown, unknown>, options: InvokeOptions = {}): InvokeOptions =>
-    isLocal === true ? { ...options, node: name } : options;
   const allowed = {
     instances: (service: string) => rpc.instances(service),
     async invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown> {
       try {
         const rule = findRule(service, method);
-        return rule.output(
-          await rpc.invoke(service, method, rule.input(input, tenant), routeOptions(rule, options)),
-          tenant,
-        );
+        return rule.output(await rpc.invoke(service, method, rule.input(input, tenant), options), tenant);
       } catch (error) {
         throw toTenantError(tenant, error);
       }
@@ -48,12 +42,7 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
     ): AsyncIterable<unknown> {
       try {
         const rule = findRule(service, method);
-        for await (const item of rpc.invokeStream(
-          service,
-          method,
-          rule.input(input, tenant),
-          routeOptions(rule, options),
-        )) {
+        for await (const item of rpc.invokeStream(service, method, rule.input(input, tenant), options)) {
           const translated = rule.output(item, tenant);
           // The translation returns `undefined` for an item that the tenant must not see.
           if (translated !== undefined) yield translated;

@@ -29,3 +29,15 @@ export function countExtraPlaceBytesOf040(definition: { readonly copies?: number
   const isRepeated = definition.inherited === true || definition.copies === 1 || definition.copies === 3;
   return isRepeated ? new TextEncoder().encode(`,"kept":${JSON.stringify(definition)}`).length : 0;
 }
+
+/** The tags that a command of 0.4.0 looks for when a tenant runs it. Tenants see no other tags. */
+export const tenantTagsFor040: ReadonlySet<string> = new Set(['removes-history', 'reads-variables', 'keeps-graces']);
+
+/** Precedes the concurrency that a job worker registers, as in `+8`. Without it, 0.4.0 gives the job no stream. */
+export const jobWorkerPrefixFor040 = '+';
+
+/** Part of the verdict on a valid resource document. Without it, 0.4.0 discards that if the document has `${`. */
+export const verdictFor040 = { knowsPlaceholders: true } as const;
+
+/** Part of the condition of a node. Without it, a drain of 0.4.0 checks the node's partitions in its place. */
+export const conditionFor040 = { checksPartitions: true } as const;

@@ -5,9 +5,8 @@
 import { findOwnEvent, toClusterPatterns, toOwnMessage, toPublishedTopic } from '../cluster/access/tenant-bus.ts';
 import type { BusEvent, Receipt } from '../cluster/bus/api.ts';
 import type { ServiceInstance } from '../cluster/rpc/api.ts';
-import { historyTag } from '../features/devices/legacy-routing.ts';
 import { type TenantCall, unchanged } from '../host/operations/tenant-call.ts';
-import { gracePeriodsTag, variablesTag } from '../state/resources/api/legacy-routing.ts';
+import { tenantTagsFor040 } from '../host/upgrade-from-0.4.ts';
 import type { GuestInterest, GuestMessage } from './guests/guest-contract.ts';
 
 const toMessage = (message: GuestMessage, tenant: string): GuestMessage => ({
@@ -30,9 +29,6 @@ export const subscribeOfTenant: TenantCall<GuestInterest, BusEvent> = {
   output: (event, tenant) => findOwnEvent(tenant, event),
 };
 
-/** The capability tags by which the command line finds a node that supports a command. Tenants may see only these. */
-const commandTags: ReadonlySet<string> = new Set([historyTag, variablesTag, gracePeriodsTag]);
-
 /**
  * `instances` for a tenant: one per node, without its real id or the node's tags. An instance id can name another
  * tenant's history, and the node's tags belong to the operator.
@@ -43,6 +39,6 @@ export const instancesOfTenant: TenantCall<{ readonly service?: string }, readon
     Array.from(new Map(instances.map((one) => [one.node, one])).values(), (one) => ({
       ...one,
       id: 'node',
-      tags: Object.fromEntries(Object.entries(one.tags).filter(([name]) => commandTags.has(name))),
+      tags: Object.fromEntries(Object.entries(one.tags).filter(([name]) => tenantTagsFor040.has(name))),
     })),
 };

@@ -25,7 +25,7 @@ export function Edges(): VNode | null {
               ['Line', ({ state }) => <Badge of={state} />],
               ['Last contact', ({ lastSeenMs }) => timeToText(lastSeenMs)],
               ['Backlog', ({ backlog }) => numberToText(backlog), 'right'],
-              ['Release', ({ release }) => <Text of={release ?? '0.3.0 or earlier'} />],
+              ['Release', ({ release }) => <Text of={release ?? 'unknown'} />],
               ['Devices', ({ devices }) => numberToText(devices), 'right'],
             ]}
           />

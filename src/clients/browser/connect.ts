@@ -159,8 +159,6 @@ class Client implements BrowserClient {
 
   readonly call: BrowserClient['call'] = async (service, method, input, options) => {
     const link = this.#requireLink(options, 'node', 'timeoutMs', 'signal', 'idempotencyKey');
-    // A call with an idempotency key has its own message type. A node of an earlier release would silently ignore the
-    // key in a plain `call`, and could run it twice, but it refuses the unknown type.
     const type = options?.idempotencyKey === undefined ? 'call' : 'keyed-call';
     return requestOnce(link, { type, service, method, input }, options);
   };

@@ -59,8 +59,8 @@ export class ClientWorker {
   readonly #concurrency: number;
   readonly #running = new Map<string, RunningTask>();
   /**
-   * Resumes the tasks that wait because `concurrency` handlers are running. A node of 0.3.0 sends tasks on a new
-   * connection while those of the previous one still run.
+   * Resumes the tasks that wait because `concurrency` handlers are running. The node replaces a task that it has
+   * withdrawn, even if its handler still runs.
    */
   readonly #waiting: (() => void)[] = [];
   readonly #random = createNodeRandom();
@@ -123,14 +123,8 @@ export class ClientWorker {
     }
   }
 
-  async #resume(): Promise<void> {
-    try {
-      await this.#receiveTasks({ resume: this.#lastId, busy: Math.min(this.#running.size, this.#concurrency) });
-    } catch (error) {
-      // A node of 0.3.0 rejects these fields.
-      if (readField(error, 'code') !== 'invalid-value') throw error;
-      await this.#receiveTasks();
-    }
+  #resume(): Promise<void> {
+    return this.#receiveTasks({ resume: this.#lastId, busy: Math.min(this.#running.size, this.#concurrency) });
   }
 
   async #receiveTasks(resumption?: { readonly resume: string; readonly busy: number }): Promise<void> {
@@ -224,11 +218,7 @@ export class ClientWorker {
       if (!this.#isOutcomeStored) throw cause;
       const { code } = ClusterError.from(cause, 'invalid-value');
       this.#report(new ClusterError(code, 'the result of a job is not kept: return a small JSON value', { cause }));
-      return this.#sendWithRetries({ id, resultError: codeToResultError(code) }).catch((refusal: unknown) => {
-        if (!isInvalid(refusal)) throw refusal;
-        // A node of 0.3.0 does not know that field.
-        return this.#sendWithRetries({ id });
-      });
+      return this.#sendWithRetries({ id, resultError: codeToResultError(code) });
     }
   }
 
@@ -239,14 +229,7 @@ export class ClientWorker {
     const update = this.#isOutcomeStored
       ? { id, error: message }
       : { id, error: withoutCode(message), ...(forwardedCodes.has(code) && { code, details }) };
-    try {
-      const lease = await this.#sendWithRetries({ ...update, ...toFailureFields(thrown) });
-      if (lease !== 'held') controller.abort(lostError());
-    } catch (refusal) {
-      // A node of 0.3.0 accepts only the message.
-      if (isInvalid(refusal)) await this.#sendUpdate(update, controller);
-      else this.#report(refusal);
-    }
+    await this.#sendUpdate({ ...update, ...toFailureFields(thrown) }, controller);
   }
 
   /**
@@ -299,10 +282,6 @@ export class ClientWorker {
     const { onError = (warning) => process.emitWarning(warning) } = this.#options;
     onError(ClusterError.from(error, 'handler-failed'));
   }
-}
-
-function isInvalid(refusal: unknown): boolean {
-  return String(readField(refusal, 'code')).startsWith('invalid-');
 }
 
 function lostError(): ClusterError {

@@ -1,7 +1,7 @@
 import { toErrorRecord } from '../../base/error-record.ts';
 import { findRequestedRetry } from '../../features/jobs/api/job-errors.ts';
 
-/** The fields of a `work/settle` entry that describe a thrown value beyond its message. Nodes of 0.3.0 reject them. */
+/** The fields of a `work/settle` entry that describe a thrown value beyond its message. */
 export function toFailureFields(thrown: unknown): Readonly<Record<string, unknown>> {
   const { message: _message, ...exception } = toErrorRecord(thrown);
   const retry = findRequestedRetry(thrown);

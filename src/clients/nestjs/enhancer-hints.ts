@@ -12,8 +12,7 @@ interface HandlerInfo {
   readonly isExplicitlyEnabled: boolean;
 }
 
-const advice =
-  "if it is only for HTTP, let it pass when getType() is 'rpc', or give ScalebusModule the option enhancers: false, which disables all enhancers of all handlers";
+const advice = "if it is only for HTTP, let it pass when getType() is 'rpc', or move the handler to another class";
 
 /**
  * Logs advice when the NestJS *enhancers* of a handler for cluster calls or events, that is, its guards, interceptors,

@@ -45,10 +45,10 @@ export class Enhancers {
   readonly #container: Parameters<typeof ExternalContextCreator.fromContainer>[0];
   /** The option `globalEnhancers`: true if the application's global enhancers run too. */
   readonly #runsGlobalEnhancers: boolean;
-  /** The option `enhancers`, if the program has given it. */
-  readonly #isEnabled: boolean | undefined;
+  /** The option `enhancers`: true if the program has confirmed that its enhancers are meant for handlers. */
+  readonly #isConfirmed: boolean;
 
-  constructor(creator: ExternalContextCreator, runsGlobalEnhancers: boolean, isEnabled: boolean | undefined) {
+  constructor(creator: ExternalContextCreator, runsGlobalEnhancers: boolean, isConfirmed: boolean) {
     // NestJS has no switch for global enhancers. It reads them from the container's `applicationConfig`, so hide that
     // field to disable them.
     const container = Reflect.get(creator, 'container');
@@ -56,7 +56,7 @@ export class Enhancers {
       ? container
       : Object.create(container, { applicationConfig: { value: undefined } });
     this.#runsGlobalEnhancers = runsGlobalEnhancers;
-    this.#isEnabled = isEnabled;
+    this.#isConfirmed = isConfirmed;
   }
 
   /**
@@ -71,7 +71,7 @@ export class Enhancers {
       title: `${instance.constructor.name}.${String(target.name)}`,
       isEvent: target.form === 'event',
       isController: Reflect.hasMetadata(controllerKey, instance.constructor),
-      isExplicitlyEnabled: this.#runsGlobalEnhancers || this.#isEnabled === true,
+      isExplicitlyEnabled: this.#runsGlobalEnhancers || this.#isConfirmed,
     });
     hints.announce();
     const run = this.#createPipeline(target, hints);
@@ -93,7 +93,6 @@ export class Enhancers {
   }
 
   isEnhanced(target: Target): boolean {
-    if (this.#isEnabled === false) return false;
     return (
       this.#runsGlobalEnhancers ||
       enhancerKeys.some((metadataKey) => listDeclaredEnhancers(target, metadataKey).length > 0)

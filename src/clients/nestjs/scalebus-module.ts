@@ -8,7 +8,7 @@ import {
 } from '@nestjs/core';
 import type { ServiceContract } from '../../cluster/rpc/contract.ts';
 import type { ClientOptions } from '../../cluster/rpc/rpc-manager.ts';
-import { ClusterError } from '../../base/errors.ts';
+import { optionError } from '../../base/option-checks.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
 import { createNode } from '../../node/create-node.ts';
 import type { NodeOptions } from '../../node/options/node-options.ts';
@@ -18,8 +18,11 @@ import { ProviderBindings } from './provider-bindings.ts';
 
 /** Options of the module itself. */
 export interface ScalebusModuleOptions {
-  /** With `false`, no guard, interceptor, pipe or exception filter runs for the handlers. HTTP routes keep theirs. @defaultValue true */
-  readonly enhancers?: boolean;
+  /**
+   * Confirms that the guards, interceptors, pipes and exception filters of handlers are meant for them.
+   * @defaultValue they run too, but those of controllers are logged at startup
+   */
+  readonly enhancers?: true;
   /** Global guards, interceptors, pipes and exception filters run for the handlers too. They must not expect HTTP. @defaultValue false */
   readonly globalEnhancers?: boolean;
 }
@@ -68,10 +71,12 @@ export class ScalebusModule {
     enhancers,
     globalEnhancers = false,
   }: ScalebusAsyncOptions): DynamicModule {
-    if (enhancers === false && globalEnhancers) {
-      throw new ClusterError(
-        'invalid-options',
-        'enhancers: false would skip the global guards: leave it or globalEnhancers out',
+    const given: unknown = enhancers;
+    if (given !== undefined && given !== true) {
+      throw optionError(
+        'enhancers',
+        "give true or omit it; let an enhancer for HTTP pass when getType() is 'rpc'",
+        given,
       );
     }
     return {
@@ -89,7 +94,7 @@ export class ScalebusModule {
             discovery: DiscoveryService,
             creator: ExternalContextCreator,
             http: HttpAdapterHost,
-          ) => new ProviderBindings(node, discovery, new Enhancers(creator, globalEnhancers, enhancers), http),
+          ) => new ProviderBindings(node, discovery, new Enhancers(creator, globalEnhancers, enhancers === true), http),
         },
       ],
       exports: [nodeToken, ProviderBindings],

@@ -106,8 +106,7 @@ export class OidcLogin {
 
   /**
    * Creates the data of a user's browser session. `token` is the secret of the session, and `proof` is an HMAC of it
-   * that identifies this provider. Consoles without this provider therefore reject the session, including those of
-   * older releases.
+   * that identifies this provider. Consoles without this provider therefore reject the session.
    */
   toSession({ name, groups }: OidcUser, token: string): SessionUser {
     return { user: { name }, groups, proof: this.#computeProof(token) };

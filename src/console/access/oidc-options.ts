@@ -1,5 +1,5 @@
 import type { Resolved } from '../../config/field.ts';
-import { converted, fields, having, list, map, pem, secret, text } from '../../config/kinds.ts';
+import { converted, fields, having, list, map, secret, text } from '../../config/kinds.ts';
 import { isLoopbackHost } from '../../base/address.ts';
 import { clientTls } from '../../io/tls/tls-fields.ts';
 
@@ -17,8 +17,6 @@ export const oidcFields = fields({
   issuer: text({ required: true, pattern: /^https:\/\/\S+$/, expected: 'a URL with https://' }),
   /** TLS options for connections to the provider, such as its CA certificate. @defaultValue the CAs built into Node.js */
   tls: clientTls,
-  /** An older name of `tls: { ca }`. */
-  ca: having(pem(), { isOld: true }),
   /** The client id under which the console is registered with the provider. */
   clientId: text({ required: true }),
   /** The secret of that client. @defaultValue none: a public client */

@@ -1,7 +1,6 @@
 import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
 import * as client from 'openid-client';
 import { ClusterError } from '../../base/errors.ts';
-import { withoutUndefined } from '../../base/option-checks.ts';
 import { timeToDate } from '../../base/date-text.ts';
 import { readCertificates } from '../../io/tls/certificates.ts';
 import { toConnectTls } from '../../io/tls/tls-options.ts';
@@ -40,8 +39,7 @@ const clockToleranceSeconds = 30;
  * `finish` validates ID tokens against the machine's time plus `skewMs`.
  */
 export async function discoverProvider(settings: OidcSettings, skewMs: number): Promise<OidcProvider> {
-  const { issuer, clientId, clientSecret, scope } = settings;
-  const tls = { ...withoutUndefined({ ca: settings.ca }), ...settings.tls };
+  const { issuer, clientId, clientSecret, scope, tls = {} } = settings;
   const send = createFetch(toConnectTls({ ...tls, ...(await readCertificates(tls)) }));
   const clientAuth = clientSecret === undefined ? client.None() : client.ClientSecretBasic(clientSecret);
   const metadata = { [client.clockSkew]: Math.round(skewMs / 1000) };

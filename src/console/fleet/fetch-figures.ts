@@ -1,11 +1,10 @@
 import type { RpcApi } from '../../cluster/rpc/api.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import { callWire } from '../../host/operations/call-nodes.ts';
 import { nodeWires } from '../../node/operations.ts';
 import type { NodeFigures } from '../../node/summary/node-figures.ts';
 import type { Round } from './fleet-figures.ts';
-import { fetchLegacyFigures } from './legacy-figures.ts';
 
 /** The services that contribute to the figures. A node that runs none of them is not queried. */
 const services = ['devices', 'mqtt', 'rules', 'bridges', 'streams'].map((name) => `scalebus.${name}`);
@@ -18,13 +17,9 @@ const timeoutMs = 5000;
 export async function fetchFigures(rpc: RpcApi, { clock, logger }: { clock: Clock; logger: Logger }): Promise<Round> {
   const [atMs, nowMs] = [clock.wallMs(), clock.now()];
   const names = new Set(services.flatMap((name) => rpc.instances(name).map(({ node }) => node)));
-  const nodesWithMethod = new Set(nodesOf(rpc, nodeWires.figures.service, nodeWires.figures.name));
   const fetchOne = async (node: string): Promise<readonly [string, NodeFigures | undefined]> => {
     try {
-      const response = nodesWithMethod.has(node)
-        ? callWire(rpc, nodeWires.figures, undefined, { node, timeoutMs })
-        : fetchLegacyFigures(rpc, node, timeoutMs);
-      return [node, await response];
+      return [node, await callWire(rpc, nodeWires.figures, undefined, { node, timeoutMs })];
     } catch (error) {
       logger.debug('a node has not given its figures', { node, error });
       return [node, undefined];

@@ -24,7 +24,7 @@ const mebibyte = 1024 * 1024;
 /**
  * Prevents uploaded files from using the last free space of each disk that stores them. The registry needs that space,
  * and an upload cannot be deleted without the registry. Before each write, this reserves (claims) the bytes on every
- * node that replicates the file's stream. Nodes that do not respond, or run an earlier release, are skipped.
+ * node that replicates the file's stream. Nodes that do not respond are skipped.
  */
 export class DiskReserve {
   readonly #parts: DiskReserveParts;

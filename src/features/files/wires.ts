@@ -67,7 +67,7 @@ export const filesService = {
   version: '1.0.0',
   absent: {
     code: 'unavailable',
-    text: 'no node can keep files: that needs a registry (--registry), and a node of this release with a data directory (--data)',
+    text: 'no node can keep files: that needs a registry (--registry), and a node with a data directory (--data)',
   },
 } as const;
 
@@ -108,7 +108,7 @@ export const fileSpaceContract = defineService('scalebus.file-room', {
   methods: { claim: call<SpaceRequest, number>(idempotent), release: call<string>(idempotent) },
 });
 
-/** The last record of a complete content, with its metadata and signing key. Earlier releases write no `tenant`. */
+/** The last record of a complete content, with its metadata and signing key. `tenant` is its owner, if stored. */
 export type Seal = HubFile & { readonly tenant?: string };
 
 /** Service of the edge nodes (nodes at a remote site), which cache the files of their hub (the central cluster). */

@@ -118,7 +118,7 @@ export interface JobStatus<Result = unknown> {
   readonly error?: string;
   /** The latest error of a handler or a schema, with its stack and cause. It stays until the run is `done`. */
   readonly lastError?: ErrorRecord;
-  /** When the run was stored. A run from 0.3.0 or earlier has no such time. */
+  /** When the run was stored. Missing if the stored run has no such time. */
   readonly createdAtMs?: number;
   /** When the latest attempt began. */
   readonly startedAtMs?: number;
@@ -241,13 +241,12 @@ export interface Jobs {
   cancel(job: string | JobContract, id: string): Promise<boolean>;
   /**
    * Starts a failed or cancelled run again, with the same input and a full set of attempts. Resolves with `false` for
-   * any other run. Rejects with `overloaded` like `start`, and with `incompatible` if a node of an earlier release has
-   * ended the run, because that did not store the input.
+   * any other run. Rejects with `overloaded` like `start`, and with `incompatible` if the run was stored without its
+   * input.
    */
   retry(job: string | JobContract, id: string, time?: JobTime): Promise<boolean>;
   /**
    * Lets no worker in the cluster begin a run until `resume`. Running handlers finish, and `start` still stores runs.
-   * Rejects with `incompatible` while a member runs 0.3.0 or earlier.
    */
   pause(job: string | JobContract): Promise<void>;
   /** Ends a pause, if there is one. */

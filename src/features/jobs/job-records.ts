@@ -30,12 +30,6 @@ export const jobsRoot = '/jobs';
 export const sizesRoot = '/jobs/%sizes';
 /** Number of paths over which the ended runs of a job are spread, so that the cleaner lists only a few at a time. */
 export const shardCount = 64;
-/**
- * The name of the *blocker*, a dummy worker with a huge concurrency that is registered when a job's runs move from the
- * registry to a stream. Workers of earlier releases, which do not know about the move, assign every run to it and so
- * claim none.
- */
-export const blockerName = '%moved';
 
 /** The registry paths of one job; see docs/reference/formats.md. */
 export class JobPaths {
@@ -187,13 +181,11 @@ export function endedToStatus(record: EndedRecord): JobStatus {
 /** The status of an ended run, with its result as JSON. */
 function toOutcome({ run, packed: _packed, createdAtMs, startedAtMs, resultError, ...status }: EndedRecord): JobStatus {
   const lastError = run && findLastError(run);
-  // A worker of 0.3.0 that fails a run leaves the `lastError` of an earlier attempt in it.
-  const isCurrent = status.isCancelled === true || lastError?.message === status.error;
   return {
     ...status,
     ...(resultError && { resultError }),
     ...readTimes(run ?? { createdAtMs, startedAtMs }),
-    ...(lastError && isCurrent && { lastError }),
+    ...(lastError && { lastError }),
   };
 }
 

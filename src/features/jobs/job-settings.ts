@@ -1,4 +1,3 @@
-import { ClusterError } from '../../base/errors.ts';
 import type { Retry } from '../../base/time/backoff.ts';
 import type { Resolved } from '../../config/field.ts';
 import { read } from '../../config/read.ts';
@@ -18,14 +17,11 @@ export interface JobSettings extends Required<
 
 /** Validates the options of a job. Throws `invalid-options`. */
 export function resolveJobSettings(options: JobOptions, nowMs: number): JobSettings {
-  const { at, timeZone, retry, retries, retryMs, ...settings } = read(jobFields, options, { ownerName: 'a job' });
-  if (retry !== undefined && (retries ?? retryMs) !== undefined) {
-    throw new ClusterError('invalid-options', 'option retry: give it without retries and retryMs');
-  }
+  const { at, timeZone, retry, ...settings } = read(jobFields, options, { ownerName: 'a job' });
   return {
     lateMsMax: Number.MAX_SAFE_INTEGER,
     ...settings,
-    retry: retry ?? { attempts: (retries ?? 0) + 1, backoffMs: retryMs ?? 1000, backoffMaxMs: retryMs ?? 1000 },
+    retry: retry ?? { attempts: 1, backoffMs: 1000, backoffMaxMs: 1000 },
     schedule: at === undefined ? undefined : new JobSchedule(at, timeZone, nowMs),
   };
 }

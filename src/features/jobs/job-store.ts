@@ -120,19 +120,18 @@ export class JobStore {
   async requireStream(): Promise<void> {
     const { calls } = this.#deps;
     if (!(await this.#checkMoved())) await calls.move(this.name);
-    if (await this.#checkMoved()) return calls.requireControls('start a run with an input of more than 16 KiB');
+    if (await this.#checkMoved()) return;
     const message = `an input of more than 16 KiB needs a stream, but the runs of ${this.name} are in the registry: pass a key instead, or give the nodes data directories`;
     throw new ClusterError('too-large', message, { ran: false });
   }
 
   /** Sets or clears the marker `paused`. After a pause has resolved, no worker gets another run. */
   async setPaused(isPaused: boolean): Promise<void> {
-    const { registry, calls } = this.#deps;
+    const { registry } = this.#deps;
     if (!isPaused) {
       await registry.delete(this.paths.paused);
       return;
     }
-    calls.requireControls('pause a job');
     const revision = await registry.put(this.paths.paused, '');
     if (await this.#checkMoved()) await this.stream.catchUp(revision);
   }
@@ -140,9 +139,7 @@ export class JobStore {
   /** Removes a run that no worker holds. Returns false if it has changed. */
   async remove(run: RunHead): Promise<boolean> {
     if (!this.#isMoved && (await this.registryRuns.remove(run))) return true;
-    if (!(await this.#checkMoved())) return false;
-    this.#deps.calls.requireControls('remove runs');
-    return this.stream.remove(run);
+    return (await this.#checkMoved()) && this.stream.remove(run);
   }
 
   /**
@@ -170,8 +167,8 @@ export class JobStore {
     if (last?.state !== 'failed') return;
     const record = headToEnded(last);
     await this.change({ key: idToKey(record.id), expected: 'unknown', version: 0, record });
-    // The change that would overwrite the original may still fail. A stream's leader of 0.3.0 cannot remove runs.
-    if (!this.#isMoved || this.#deps.calls.listMembersWithoutControls().length === 0) await this.remove(last);
+    // The change that would overwrite the original may still fail.
+    await this.remove(last);
   }
 
   /**

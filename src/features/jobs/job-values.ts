@@ -25,7 +25,7 @@ const codec = createMsgpackCodec({ codeGeneration: false });
 
 /** The stored form of an input or a result. */
 export interface JobValue {
-  /** The value as JSON data, which every release can read. */
+  /** The value as JSON data. */
   readonly json: unknown;
   /** The exact value as MessagePack in Base64. Only present if JSON would change the value. */
   readonly packed?: string;

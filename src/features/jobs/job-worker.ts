@@ -67,8 +67,6 @@ export class JobWorker {
   readonly #boardListeners = new Listeners<void>();
   /** The claims from the job's stream in the current session. Undefined until the runs have moved. */
   #streamClaims: StreamClaims | undefined;
-  /** When the watch last delivered an event. */
-  #changedAtMs = 0;
   #watch: Subscription | undefined;
   #session: RegistrySession | undefined;
   #cancelTimer: CancelTimer | undefined;
@@ -170,7 +168,7 @@ export class JobWorker {
       if (this.#board.moved === undefined) this.#maintainRegistry();
       else this.#syncStream(session);
       const revisionBefore = this.#boardRevision;
-      const commit = findCommit(this.#job, this.#board, session.id, clock.now() - this.#changedAtMs >= tickMs);
+      const commit = findCommit(this.#job, this.#board, session.id);
       if (commit === undefined) {
         const nextMs = findNextMs(this.#job, this.#board);
         // Only a simulated clock has this method. It keeps the simulation from skipping past `nextMs`.
@@ -203,7 +201,6 @@ export class JobWorker {
       next: (event) => {
         this.#board.apply(event);
         this.#boardRevision = event.revision;
-        this.#changedAtMs = clock.now();
         if (this.#board.moved !== undefined) this.#job.store.noteMoved();
         // A registry that was restored from a backup has lower revisions.
         if (event.type === 'snapshot') this.#requiredRevision = 0;
@@ -321,14 +318,13 @@ export class JobWorker {
   /** Housekeeping while the runs are in the registry: requests a move to a stream, and deletes old runs. */
   #maintainRegistry(): void {
     const { store, settings, clock, workerName } = this.#job;
-    const { queue, hasLegacyWorker } = this.#board;
+    const { queue } = this.#board;
     this.#age.measure(queue, clock.now());
     // A job that has only scheduled runs stores the current one, the last one and its failures, which needs no
     // stream. It needs one if it has an unfinished run apart from the scheduled one. `maySchedule` is true if no
-    // scheduled run is unfinished. Workers of earlier releases cannot use a stream, so the move waits until they are
-    // gone.
+    // scheduled run is unfinished.
     const needsStream = settings.schedule === undefined || queue.open.count > (maySchedule(queue) ? 0 : 1);
-    if (needsStream && !hasLegacyWorker) store.stream.requestMove();
+    if (needsStream) store.stream.requestMove();
     const round = Math.floor(clock.wallMs() / cleanIntervalMs);
     if (round === this.#cleanRound || !this.#board.isCleaner(workerName)) return;
     // Skip the size limits in the first round: the runs may be about to move to a stream, which has room for more.

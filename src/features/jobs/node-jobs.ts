@@ -33,13 +33,13 @@ import { type JobContract, toContract } from './define-job.ts';
 import type { JobContext } from './job-context.ts';
 import type { JobsDeps } from './job-deps.ts';
 import { createAttemptCounter } from './job-metrics.ts';
-import { blockerName, endedToStatus, headToEnded, headToInfo, idToKey } from './job-records.ts';
+import { endedToStatus, headToEnded, headToInfo, idToKey } from './job-records.ts';
 import { isPlannedTime } from './job-schedule.ts';
 import { type BulkAction, bulkStates, type JobListState } from './job-states.ts';
 import { JobStore } from './job-store.ts';
 import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.ts';
 import { createRun, type RunChange, scheduledKey } from './machine/run-records.ts';
-import { readBoards } from './registry/registry-runs.ts';
+import { listWorkerNodes, readBoards } from './registry/registry-runs.ts';
 import type { QueueLeaders } from './stream/queue-leaders.ts';
 import { resolveJobSettings } from './job-settings.ts';
 import { JobWorker } from './job-worker.ts';
@@ -218,10 +218,7 @@ export class NodeJobs implements Jobs {
 
   /** True if a running node defines the job. */
   async hasNode(job: Job, options?: RegistryReadOptions): Promise<boolean> {
-    const { paths } = this.#storeOf(job);
-    const { entries } = await this.#deps.registry.list(paths.nodes, options);
-    // The blocker is a dummy worker that keeps earlier releases from claiming runs.
-    return entries.some(({ path }) => path !== paths.node(blockerName));
+    return (await listWorkerNodes(this.#storeOf(job).paths, this.#deps.registry, options)).length > 0;
   }
 
   /**
@@ -277,7 +274,7 @@ export class NodeJobs implements Jobs {
     const head = await findRunById(store, id);
     if (head?.state !== 'failed' && head?.state !== 'cancelled') return false;
     if (headToEnded(head).run === undefined) {
-      const message = `an earlier release has ended the run ${id} of ${store.name}, and kept no input: start it with a new id`;
+      const message = `the run ${id} of ${store.name} was stored without its input: start it with a new id`;
       throw new ClusterError('incompatible', message, { ran: false });
     }
     return retryRun(store, head, dueAtMs);

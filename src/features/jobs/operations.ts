@@ -1,8 +1,7 @@
 import { boolean, choice, count, data, duration, fields, list } from '../../config/kinds.ts';
 import { textToTime } from '../../base/date-text.ts';
-import { ClusterError, readField } from '../../base/errors.ts';
+import { ClusterError } from '../../base/errors.ts';
 import { optionError } from '../../base/option-checks.ts';
-import { byMethod, findCapable } from '../../host/capabilities.ts';
 import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.ts';
 import { positiveInteger, flag, instant, optional, required, toggle } from '../../host/operations/inputs.ts';
 import { defineOperation } from '../../host/operations/operation.ts';
@@ -26,7 +25,7 @@ import { type BulkRequest, jobsContract, type RunTime } from './wires.ts';
 const service = {
   name: 'scalebus.jobs',
   version: jobsContract.version,
-  absent: { code: 'unavailable', text: 'no node offers jobs: start one of this release with --registry' },
+  absent: { code: 'unavailable', text: 'no node offers jobs: start one with --registry' },
 } as const;
 const { methods } = jobsContract;
 /** The service methods that the operations call. Each "wire" names one method of `jobsContract`. */
@@ -34,16 +33,16 @@ const wires = {
   jobs: defineWire(service, 'jobs', methods.jobs),
   runs: defineWire(service, 'runs', methods.runs),
   info: defineWire(service, 'info', methods.info),
-  start: onCapableNodes(defineWire(service, 'start', methods.start), reusesId),
-  startMany: onCapableNodes(defineWire(service, 'startMany', methods.startMany), reusesId),
+  start: defineWire(service, 'start', methods.start),
+  startMany: defineWire(service, 'startMany', methods.startMany),
   cancel: defineWire(service, 'cancel', methods.cancel),
   retry: defineWire(service, 'retry', methods.retry),
-  add: onCapableNodes(defineWire(service, 'add', methods.add)),
-  pause: onCapableNodes(defineWire(service, 'pause', methods.pause)),
-  resume: onCapableNodes(defineWire(service, 'resume', methods.resume)),
-  retryAll: onCapableNodes(defineWire(service, 'retryAll', methods.retryAll)),
-  cancelAll: onCapableNodes(defineWire(service, 'cancelAll', methods.cancelAll)),
-  removeAll: onCapableNodes(defineWire(service, 'removeAll', methods.removeAll)),
+  add: defineWire(service, 'add', methods.add),
+  pause: defineWire(service, 'pause', methods.pause),
+  resume: defineWire(service, 'resume', methods.resume),
+  retryAll: defineWire(service, 'retryAll', methods.retryAll),
+  cancelAll: defineWire(service, 'cancelAll', methods.cancelAll),
+  removeAll: defineWire(service, 'removeAll', methods.removeAll),
 };
 
 const name = required('the name of the job');
@@ -275,22 +274,6 @@ async function changeAll(
   let total = 0;
   for await (const one of eachPage((after) => runtime.call(wire, { ...request, after }))) total += one.count;
   runtime.print({ count: total }, `${request.state} runs ${participle}: ${total}`);
-}
-
-/** Keeps a request that `isNew` matches away from nodes of 0.3.0, which lack its method or would ignore `reuseId`. */
-function onCapableNodes<W extends Wire>(wire: W, isNew: (input: unknown) => boolean = () => true): W {
-  const findSupportingNodes: Wire['findSupportingNodes'] = async (input, instances) => {
-    if (!isNew(input)) return undefined;
-    const capable = findCapable(await instances(), byMethod('add'));
-    if (capable.length > 0) return capable;
-    throw new ClusterError('incompatible', 'no node supports this request: upgrade the nodes first', { ran: false });
-  };
-  return { ...wire, findSupportingNodes };
-}
-
-function reusesId(input: unknown): boolean {
-  const runs = readField(input, 'runs');
-  return (Array.isArray(runs) ? runs : [input]).some((one) => readField(one, 'reuseId') === true);
 }
 
 /** Converts `at`, a date string or a number, to `atMs`. */

@@ -41,10 +41,6 @@ export const jobFields = fields({
    * finished runs.
    */
   keepMs: duration({ defaultValue: '7d', min: '1s' }),
-  /** The older form of `retry`: the number of attempts after the first one. */
-  retries: count({ min: 0, max: 1000, isOld: true }),
-  /** The pause before each of `retries`. It does not grow. */
-  retryMs: duration({ min: 0, max: '1h', isOld: true }),
 });
 
 /** When and how a job runs. Each node follows its own options, so they may differ during a deploy. */

@@ -23,7 +23,7 @@ export async function cancelRun(store: JobStore, head: RunHead, { nodeName: node
   const run = headToRun(head);
   const outcome = { state: 'failed', error: 'the run was cancelled', isCancelled: true } as const;
   const record = { id: run.id, attempt, node, endedAtMs: clock.wallMs(), ...outcome, run };
-  // A worker of any release aborts a handler whose claim is gone, and can no longer store its outcome.
+  // A worker aborts a handler whose claim is gone, and can no longer store its outcome.
   if (!(await store.change({ key, expected: claim === undefined ? 'unclaimed' : 'claimed', version, record }))) {
     return false;
   }
@@ -31,7 +31,7 @@ export async function cancelRun(store: JobStore, head: RunHead, { nodeName: node
   return true;
 }
 
-/** Also returns false for a run that an earlier release has ended without keeping its input. */
+/** Also returns false for a run whose input is not stored. */
 export async function retryRun(store: JobStore, head: RunHead, dueAtMs?: number): Promise<boolean> {
   const { id, run } = headToEnded(head);
   if (run === undefined) return false;

@@ -21,7 +21,6 @@ import {
 } from '../../host/operations-service/operations-contract.ts';
 import { compareVersions } from '../../host/operations-service/version-checks.ts';
 import type { ServiceInstance } from '../../cluster/rpc/api.ts';
-import { byMethod, findCapable } from '../../host/capabilities.ts';
 import type { HostResolver } from '../../io/transport/host-resolver.ts';
 import { mergeWeakPoints } from '../../host/node-health.ts';
 
@@ -180,17 +179,9 @@ function adviseOnConnect(code: unknown): string {
 
 async function checkReachedSeed(deps: NetworkDeps, guest: CheckingGuest, address: string): Promise<readonly Finding[]> {
   const { name } = guest.host;
-  const supportsChecks = (await guest.instances(operationsContract.name)).some(({ node }) => node === name);
-  const reached = warnUnless(
-    supportsChecks,
-    `TCP to ${address}`,
-    `node ${name} accepts this machine`,
-    'its release cannot check clock and UDP: upgrade it',
-  );
   const versions = compareVersions(await guest.instances(nodeServiceName));
-  if (!supportsChecks) return [reached, versions];
   return [
-    reached,
+    { check: `TCP to ${address}`, result: 'ok', text: `node ${name} accepts this machine` },
     ...(await orFailure(`clock of ${name}`, checkClock(deps.clock, guest, { node: name, timeoutMs: 10_000 }))),
     ...(await orFailure(`UDP to ${address}`, checkGossip(deps, guest, address))),
     versions,
@@ -209,10 +200,10 @@ async function orFailure(check: string, findings: Promise<Finding | readonly Fin
 
 /** Queries each member for its single points of failure. */
 async function checkWeakPoints(guest: CheckingGuest): Promise<readonly Finding[]> {
-  const capableNodes = findCapable(await guest.instances(operationsContract.name), byMethod('weakPoints'));
+  const instances = await guest.instances(operationsContract.name);
   const unresponsive: Finding[] = [];
   const lists = await Promise.all(
-    capableNodes.map((node) =>
+    instances.map(({ node }) =>
       invokeOnNode(guest, { node, timeoutMs: 3000 }, 'weakPoints', undefined).catch((error: unknown) => {
         unresponsive.push({ ...failure(`data of ${node}`, error, seeLog), result: 'warning' });
         return [];

@@ -264,6 +264,6 @@ function toTarget(request: OperationRequest, name: string, workMs: number): { no
 
 function requireNode({ node }: OperationRequest, name: string): void {
   if (nodesOf(node.rpc, operationsContract).includes(name)) return;
-  const text = `there is no running node ${JSON.stringify(name.slice(0, 200))}, or its release is too old; see /api/members`;
+  const text = `there is no running node ${JSON.stringify(name.slice(0, 200))}; see /api/members`;
   throw new ClusterError('not-found', text, { ran: false });
 }

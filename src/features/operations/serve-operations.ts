@@ -12,6 +12,7 @@ import {
 import { NodeVoters } from './node-voters.ts';
 import { healthOf } from '../../host/node-health.ts';
 import type { FeatureHost } from '../../host/feature.ts';
+import { conditionFor040 } from '../../host/upgrade-from-0.4.ts';
 import { placement } from '../../state/placement/feature.ts';
 import { registry } from '../../state/registry/feature.ts';
 import { streams as streamsFeature } from '../../state/streams/feature.ts';
@@ -78,7 +79,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     unsettled,
     // The nodes that must not stop, because a stream would be left with one in-sync replica.
     needed: findNeededReplicas(node.name, streams, listHealthyPeers(node)),
-    checksPartitions: true,
+    ...conditionFor040,
     isNextToStop: isNextToStop(node),
     voters,
     ...(votersOnFullDisk.length > 0 && { votersOnFullDisk }),

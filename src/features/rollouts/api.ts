@@ -59,11 +59,8 @@ export interface RolloutStatus {
   /** The current wave, counted from 1. */
   readonly wave: number;
   readonly waves: number;
-  /**
-   * For each wave, how many orders it allows with the current devices, and how many were sent. A leader of an earlier
-   * release omits it.
-   */
-  readonly byWave?: readonly { readonly size: number; readonly ordered: number }[];
+  /** For each wave, how many orders it allows with the current devices, and how many were sent. */
+  readonly byWave: readonly { readonly size: number; readonly ordered: number }[];
   readonly total: number;
   /** How many devices are in each state. */
   readonly devices: Readonly<Record<RolloutDeviceState, number>>;

@@ -21,7 +21,7 @@ export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSetting
     try {
       return await callWire(host.rpc, memberWires.isUpdating, { device }, { node: host.name, timeoutMs });
     } catch (error) {
-      // Desired state must work without a rollout leader, and a leader of an earlier release may not have this method.
+      // Desired state must work without a rollout leader.
       host.parts.logger.debug('it is unknown whether a device updates, so it gets its desired values', {
         device,
         error,

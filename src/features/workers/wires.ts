@@ -33,7 +33,7 @@ export const workersContract = defineService('scalebus.workers', {
   version: '1.0.0',
   methods: {
     settle: call<{ readonly user: string; readonly tasks: readonly SettleEntry[] }, readonly NodeStatus[]>(),
-    /** Yields the events of the new response, or nothing if the session cannot be resumed. 0.3.0 lacks this method. */
+    /** Yields the events of the new response, or nothing if the session cannot be resumed. */
     resume: stream<Resumption, EventChunk>(),
   },
 });

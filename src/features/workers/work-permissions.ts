@@ -50,8 +50,8 @@ export interface TaskId extends WorkId {
 }
 
 /**
- * Builds the id of a task. Nodes of 0.3.0 must be able to forward it, and accept only digits where its number is. The
- * id of a run therefore precedes the number as `0`, three digits for each byte, and `999`.
+ * Builds the id of a task. The part with its number has only digits, so the id of a run precedes the number as `0`,
+ * three digits for each byte, and `999`.
  */
 export function writeWorkId({ node, epoch, worker, right, name }: WorkId, task: number, run?: string): string {
   const digits = Array.from(textToBytes(run ?? ''), (byte) => String(byte).padStart(3, '0')).join('');

@@ -13,7 +13,6 @@ import { type CallContext, passedOn, type ServiceClient } from '../../cluster/rp
 import { callerHeader } from '../../cluster/access/system-names.ts';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.ts';
 import { aroundDelivery, reportsFailures, type SinkOptions } from '../../cluster/bus/bypass.ts';
-import { groupOnlyCapability } from '../../cluster/bus/bypass-mark.ts';
 import type { CancelTimer } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { WarningLog } from '../../base/warning-log.ts';
@@ -21,7 +20,6 @@ import { withoutUndefined } from '../../base/option-checks.ts';
 import { every } from '../../base/time/every.ts';
 import { sleep } from '../../base/time/waiting.ts';
 import { findTopicError, parsePattern } from '../../base/topic.ts';
-import { findMissingCapability } from '../../host/capabilities.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import type { PermissionHolder } from '../../host/operations/operation-request.ts';
 import type { Delivery } from '../../state/streams/api.ts';
@@ -314,11 +312,8 @@ function joinGroup(parts: SourceDeps, session: WorkerSession): WorkSource {
  * member received it.
  */
 async function forwardEvent({ host, id }: SourceDeps, event: BusEvent): Promise<boolean> {
-  const { bus, links } = host.clusterParts;
-  const peers = links.links().map(({ peer }) => peer);
-  // Skip nodes of older releases, which cannot restrict an event to one group and would deliver it twice.
-  const olderPeers = findMissingCapability(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
-  const { confirmed, missing } = await bus.bypass.redeliverToGroup(event, id.name, olderPeers, forwardTimeoutMs);
+  const { bus } = host.clusterParts;
+  const { confirmed, missing } = await bus.bypass.redeliverToGroup(event, id.name, [], forwardTimeoutMs);
   if (confirmed.length > 0) return true;
   // The other node reports a failure of its handler, and the bus reports a lost link, so neither counts as a drop here.
   const wasReceived = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');

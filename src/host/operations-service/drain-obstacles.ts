@@ -1,6 +1,5 @@
 import { ClusterError, withoutCode } from '../../base/errors.ts';
-import { fetchCondition } from './legacy-condition.ts';
-import type { NodeCondition, OperationsCaller } from './operations-contract.ts';
+import { invokeOnNode, type NodeCondition, type OperationsCaller } from './operations-contract.ts';
 
 /**
  * The reasons why a drain has to wait. A drain moves the work of a node to the others and stops it, which is only safe
@@ -11,6 +10,11 @@ export interface DrainObstacles {
   readonly problems: readonly string[];
   /** The other nodes that are being drained. */
   readonly drainingNodes: readonly string[];
+}
+
+/** Fetches the state of a node that an operator must know before a drain. */
+export function fetchCondition(caller: OperationsCaller, node: string): Promise<NodeCondition> {
+  return invokeOnNode(caller, { node, timeoutMs: 3000 }, 'condition', undefined);
 }
 
 /** Formats the first five obstacles. Returns an empty string if there is none. */
@@ -63,7 +67,7 @@ export async function findDrainObstacles(
  *
  * `drainedVoterList` has the voters as the drained node knows them, and `voterLists` has the voters as each responding
  * node knows them. A responding node counts as a voter only if it has the same list, because a removed voter may not
- * know of its removal. A node that returns no list is counted too. `unreachableCount` of the responding voters cannot
+ * know of its removal. `unreachableCount` of the responding voters cannot
  * be reached by other voters, and so cannot vote.
  *
  * Returns false with fewer than three voters, or if the majority is already lost, because waiting would not help.
@@ -73,9 +77,7 @@ function wouldLoseMajority(
   voterLists: readonly NodeCondition['voters'][],
   unreachableCount: number,
 ): boolean {
-  const respondingVoters = voterLists.filter(
-    (list = drainedVoterList) => list.join() === drainedVoterList.join(),
-  ).length;
+  const respondingVoters = voterLists.filter((list) => list.join() === drainedVoterList.join()).length;
   const majority = Math.floor(drainedVoterList.length / 2) + 1;
   return (
     drainedVoterList.length >= 3 && respondingVoters >= majority && respondingVoters - unreachableCount <= majority

@@ -22,30 +22,25 @@ export interface NodeCondition {
   readonly slots: number;
   /** Descriptions of everything that is still starting, is moving, or has no complete replica. */
   readonly unsettled: readonly string[];
-  /** Reasons why specific nodes must not stop. Releases up to 0.2.0 omit it. */
+  /** Reasons why specific nodes must not stop. Nodes of `scalebus/core` omit it. */
   readonly needed?: readonly { readonly node: string; readonly reason: string }[];
-  /**
-   * True if `unsettled` covers each partition of a stream. Releases up to 0.2.0 and nodes of `scalebus/core` omit it.
-   */
-  readonly checksPartitions?: boolean;
   /** True if the node is being drained, so that other drains have to wait. */
   readonly isNextToStop: boolean;
-  /** The addresses of all voters, if this node is one. Earlier builds omit it. */
-  readonly voters?: readonly string[];
+  /** The addresses of all voters, if this node is one. */
+  readonly voters: readonly string[];
   /**
    * Replaces `voters` if a full disk keeps this node from voting. Its data directory still has all that it has
-   * acknowledged, so it counts as a voter in a backup. Releases up to 0.3.0 omit it.
+   * acknowledged, so it counts as a voter in a backup.
    */
   readonly votersOnFullDisk?: readonly string[];
-  /** True if the node uses the embedded registry. Releases up to 0.2.0 omit this field, `unserved` and `isWorking`. */
+  /** True if the node uses the embedded registry. Nodes of `scalebus/core` omit this field and those below. */
   readonly needsVoters?: boolean;
   /** Descriptions of the data that is unavailable until absent nodes return, such as `stream orders (on c)`. */
   readonly unserved?: readonly string[];
   /** False if a warning reports that work has stopped, such as the recording of a stream. */
   readonly isWorking?: boolean;
   /**
-   * The voters that this node cannot reach at their addresses. Only a Raft leader or candidate knows any. Earlier
-   * builds omit it.
+   * The voters that this node cannot reach at their addresses. Only a Raft leader or candidate knows any.
    */
   readonly unreached?: readonly string[];
 }

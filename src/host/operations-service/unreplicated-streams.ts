@@ -19,13 +19,5 @@ export function findUnreplicated(nodeName: string, streams: readonly StreamRepli
       ({ home: leaderName, copy: inSyncFollower, definition: { copies: replicaCount = 1 } }) =>
         leaderName === nodeName && replicaCount > 1 && inSyncFollower === undefined,
     )
-    .map(describeUnreplicated);
-}
-
-/**
- * Describes a stream without an in-sync replica. The wording must not change: nodes of 0.2.0 send the same string, and
- * `fetchCondition` recognizes their false reports by it.
- */
-export function describeUnreplicated({ name }: StreamReplicas): string {
-  return `stream ${name} lacks an in-sync replica`;
+    .map(({ name }) => `stream ${name} lacks an in-sync replica`);
 }

@@ -1,9 +1,6 @@
 import { ownVersion, readVersion, type VersionSource, versionToText } from '../node-version.ts';
 import { type Finding, warnUnless } from './finding.ts';
 
-/** The name of the finding of `compareVersions`. */
-export const versionsCheck = 'versions in the cluster';
-
 const namesShown = 5;
 
 /** The oldest supported major version of Node.js, as in `engines` of package.json. */
@@ -34,7 +31,7 @@ export function compareVersions(instances: readonly Pick<VersionSource, 'node' |
   const parts = [...groups].map(([version, names]) => `${version} on ${namesToText(names.toSorted())}`).toSorted();
   return warnUnless(
     groups.size <= 1,
-    versionsCheck,
+    'versions in the cluster',
     parts.join('; '),
     'they work together, but finish the upgrade before you use a new feature',
   );

@@ -17,8 +17,6 @@ export interface TenantCall<Input, Output> {
    * item.
    */
   output(result: Output, tenant: string): Output | undefined;
-  /** Call only the console's own node, because an older node would ignore part of the input. */
-  readonly isLocal?: true;
 }
 
 /**

@@ -117,7 +117,7 @@ export interface ResourceState {
   readonly running?: true;
 }
 
-/** The status of one node. `unused`: it has no registry, or runs an older release. */
+/** The status of one node. `unused`: it has no registry. */
 export interface NodeReport {
   readonly node: string;
   readonly state: ResourceState['state'] | 'unreachable';

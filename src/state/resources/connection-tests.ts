@@ -7,8 +7,8 @@ import type { CheckerDeps } from './resource-checker.ts';
 import { isSelected, sourceOf, type StoredResource } from './stored-resource.ts';
 
 export interface TestDeps extends Pick<CheckerDeps, 'self' | 'clock' | 'findKind' | 'others'> {
-  /** The nodes that support `testHere`. Older releases do not. */
-  readonly capableNodes: () => readonly string[];
+  /** The nodes that run resources. A node without a registry does not. */
+  readonly servingNodes: () => readonly string[];
   /** Calls `testHere` on another node. */
   readonly requestTest: (node: string, resource: StoredResource) => Promise<readonly ConnectionTest[]>;
 }
@@ -60,16 +60,10 @@ export class ConnectionTests {
   }
 
   #chooseNode(draft: StoredResource): string {
-    const { self, others, capableNodes } = this.#deps;
-    const selected = [self, ...others()].filter((node) => isSelected(draft, node)).map(({ name }) => name);
-    const capable = new Set([self.name, ...capableNodes()]);
-    const chosen = selected.find((name) => capable.has(name));
-    if (chosen !== undefined) return chosen;
-    throw selected.length === 0
-      ? new ClusterError('not-found', `${draft.id} selects no node that is running: check its field nodes`)
-      : new ClusterError(
-          'incompatible',
-          `${draft.id} selects only nodes that cannot test it: upgrade ${selected.join(', ')}`,
-        );
+    const { self, others, servingNodes } = this.#deps;
+    const serving = new Set([self.name, ...servingNodes()]);
+    const chosen = [self, ...others()].find((node) => serving.has(node.name) && isSelected(draft, node));
+    if (chosen !== undefined) return chosen.name;
+    throw new ClusterError('not-found', `${draft.id} selects no node that is running resources: check its field nodes`);
   }
 }

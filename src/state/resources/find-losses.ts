@@ -15,10 +15,7 @@ import type { ResourceLog } from './resource-log.ts';
 import { type ResourceSet, type StoredResource, tenantOf } from './stored-resource.ts';
 
 export interface LossDeps extends CheckerDeps {
-  /**
-   * Whether a rollback can be promised to restore discarded data. False while the cluster has a node of an earlier
-   * release, which would delete its data immediately, and while this node's disk is low.
-   */
+  /** Whether a rollback can be promised to restore discarded data. False while this node's disk is low. */
   readonly canUndoLosses: () => boolean;
 }
 

@@ -181,13 +181,16 @@ function checkAccount(document: ResourceDocument): void {
 
 /**
  * Rejects a plain-text password, which must never be stored. Normally the node that receives an `apply` has replaced it
- * with a hash before this check. A node of an older release does not do that.
+ * with a hash before this check. But it skips a file in which it cannot recognize the account.
  */
 function checkHashed({ texts: rawStrings }: ResourceDocument): void {
   const [, text] = Object.entries(rawStrings).find(([name]) => simplify(name) === 'password') ?? [];
   const password = typeof text === 'string' ? findLiteral(text) : undefined;
   if (password === undefined || isPasswordHash(password)) return;
-  throw new ClusterError('incompatible', 'password: it would be stored as plain text; upgrade all nodes first');
+  throw new ClusterError(
+    'invalid-options',
+    'password: it would be stored as plain text; write kind and password as plain YAML, or give a hash',
+  );
 }
 
 function checkRole(document: ResourceDocument): void {

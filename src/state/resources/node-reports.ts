@@ -18,7 +18,7 @@ import { healthOf, type HealthFinding } from '../../host/node-health.ts';
 import { warningsWire, noticesWire } from '../../host/health-wire.ts';
 import { lagsOf } from '../../host/lags.ts';
 import { coreTag } from '../../host/node-version.ts';
-import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
+import { callWire } from '../../host/operations/call-nodes.ts';
 import type { ReportQuery } from './commands/show-commit.ts';
 
 /** The node, the `runner` that runs its resources, and the `mirror` that holds its replica of them. */
@@ -147,8 +147,7 @@ async function fetchReport(node: HostNode, name: string, query: ReportQuery): Pr
       return await rpc.client(resourceContract).report({ ...query, waitMs }, options);
     } catch (error) {
       const status = node.members().find((member) => member.name === name)?.status;
-      // The node runs and offers its basic service, but no resource service, so it has no registry or is of an older
-      // release.
+      // The node runs and offers its basic service, but no resource service, so it has no registry.
       const isUnused = status === 'alive' && offers('scalebus.node') && !offers(resourceContract.name);
       const shouldStop = remainingMs() === 0 || status === undefined || node.state !== 'running';
       if (isUnused && (shouldStop || clock.now() - start >= serviceWaitMs)) return { ...empty, state: 'unused' };
@@ -162,10 +161,9 @@ async function fetchReport(node: HostNode, name: string, query: ReportQuery): Pr
 /** Fetches the warnings and notices of a `scalebus/core` node, which has no resource service. */
 async function fetchWarnings({ rpc }: HostNode, name: string): Promise<Pick<NodeReport, 'concerns' | 'notices'>> {
   const options = { node: name, timeoutMs: responseTimeoutMs };
-  const hasNotices = nodesOf(rpc, noticesWire.service, noticesWire.name).includes(name);
   const [warnings, notices] = await Promise.all([
     callWire(rpc, warningsWire, undefined, options),
-    hasNotices ? callWire(rpc, noticesWire, undefined, options) : [],
+    callWire(rpc, noticesWire, undefined, options),
   ]);
   return { ...(warnings.length > 0 && { concerns: warnings }), ...(notices.length > 0 && { notices }) };
 }

@@ -47,8 +47,8 @@ export class NodeResources implements Resources, ClusterConfig {
   readonly #create: () => Promise<RunningResources>;
   readonly #startup: Startup;
   /**
-   * Kind names that a program cannot define. Built-in kinds added after the first release are not reserved, so a
-   * program's own kind of that name wins.
+   * Kind names that a program cannot define. The other built-in kinds are not reserved, so a program's own kind of that
+   * name wins.
    */
   readonly #takenKindNames = new Set([
     'rule',

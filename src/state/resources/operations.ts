@@ -5,8 +5,7 @@
  * In each operation, `wire` describes the RPC method that does the work on a node, and `right` is the required
  * permission (`members`: only other nodes may call it). `handleHttp` handles the HTTP request, `relay` passes on the
  * call of a command that uses a login instead of the cluster key, and `tenants` translates a tenant's call.
- * `findSupportingNodes` selects the nodes whose release supports an input. `audit` and `recorded` say what the audit
- * log gets, and `differs` how the route differs from the listed `commands`.
+ * `audit` and `recorded` say what the audit log gets, and `differs` how the route differs from the listed `commands`.
  */
 import { call } from '../../cluster/rpc/contract.ts';
 import { ClusterError, readField, withoutCode } from '../../base/errors.ts';
@@ -37,7 +36,6 @@ import {
   type Confirmable,
   type Deletion,
   diff,
-  findNodesForCommit,
   get,
   readCommitOptions,
   resourceService as service,
@@ -65,14 +63,8 @@ type Filter = { readonly filter?: string };
 type Rollback = Confirmable<Filter & { readonly revision?: number }>;
 
 const history = defineWire(service, 'history', call<Filter, readonly ResourceRevision[]>(idempotent));
-const rollback = {
-  ...defineWire(service, 'rollback', call<Rollback, ResourceCommit>()),
-  findSupportingNodes: findNodesForCommit,
-};
-const remove = {
-  ...defineWire(service, 'delete', call<Deletion, ResourceCommit>()),
-  findSupportingNodes: findNodesForCommit,
-};
+const rollback = defineWire(service, 'rollback', call<Rollback, ResourceCommit>());
+const remove = defineWire(service, 'delete', call<Deletion, ResourceCommit>());
 
 /** The methods that other commands call to list resources or wait for them. */
 export const resourceWires = { get, status };
@@ -253,7 +245,7 @@ export const operations = [
           work,
           (request) => work.call(remove, request),
           input,
-          // Only a console reads `yes`, so add it only with a login. Otherwise use the form that all releases accept.
+          // Only a console reads `yes`, so add it only with a login.
           (options) => (input.yes && work.usesLogin() ? { ids, ...options, yes: true } : toDeletion(ids, options)),
         );
       },

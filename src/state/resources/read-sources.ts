@@ -13,13 +13,7 @@ import type { ResourceFile } from '../../host/resource-kind.ts';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.ts';
 import { type DocumentError, locateError, kindFields } from './api/open-document.ts';
 import { documentsOf, type ReadContext } from './source-documents.ts';
-import {
-  usesVariables,
-  sourceForOlderNodes,
-  type StoredResource,
-  tenantOf,
-  tenantSourceForOlderNodes,
-} from './stored-resource.ts';
+import { usesVariables, type StoredResource, tenantOf, toSourceFields } from './stored-resource.ts';
 import { checkTenant, toClusterId, toResourceId } from './tenant-documents.ts';
 
 /** The file and line at which a document begins. */
@@ -179,17 +173,15 @@ function* toResource(
     nodes: readSelection(nodes),
     needs: readList('needs', 'give resources, such as [stream/readings]', needs),
     files: Object.fromEntries(files),
-    // A node restarts a resource only if its digest changes. An older release may have stored the same fields, but took
-    // `${NAME}` literally. The suffix makes the digest differ, so that applying them again resolves the variables.
+    // A node restarts a resource only if its digest changes. The same fields may be stored with a literal `${NAME}`.
+    // The suffix makes the digest differ, so that applying them again resolves the variables.
     digest: digest(hasVariables ? `${content} variables` : content),
-    // Older nodes read only `source`, and would misread variables or a tenant's document. In both cases they get a stub
-    // there that fails to parse, and the real YAML goes into `sourceWithVariables`, despite its name.
-    ...(hasVariables ? { source: sourceForOlderNodes, sourceWithVariables: source } : { source }),
+    ...toSourceFields(id, source, hasVariables),
   };
   const tenant = tenantOf(id);
   if (tenant === undefined) return resource;
   const tenantNeeds = [`tenant/${tenant}`, ...resource.needs.map((need) => toClusterId(tenant, need))];
-  return { ...resource, needs: tenantNeeds, source: tenantSourceForOlderNodes, sourceWithVariables: source };
+  return { ...resource, needs: tenantNeeds };
 }
 
 function pickFiles(
@@ -210,7 +202,7 @@ function pickFiles(
 }
 
 /**
- * Rejects other capitalizations of `kind` and `name`. Nodes of every release identify a document by these exact fields.
+ * Rejects other capitalizations of `kind` and `name`. Nodes identify a document by these exact fields.
  */
 function rejectMiscapitalizedFields(fields: readonly string[]): void {
   for (const field of fields) {

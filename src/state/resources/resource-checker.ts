@@ -12,24 +12,16 @@ import { finishWithPauses, type Sliced } from '../../base/time/slices.ts';
 import { createYield } from '../../base/time/turns.ts';
 import { endsInTime, waitUntil } from '../../base/time/waiting.ts';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
+import { verdictFor040 } from '../../host/upgrade-from-0.4.ts';
 import { kindCallMs } from './local-resource.ts';
 import { type DocumentError, locateError, openInSlices } from './api/open-document.ts';
-import {
-  isSelected,
-  kindOf,
-  usesVariables,
-  type SelectableNode,
-  sourceOf,
-  type StoredResource,
-} from './stored-resource.ts';
+import { isSelected, kindOf, type SelectableNode, sourceOf, type StoredResource } from './stored-resource.ts';
 
 /** The result of a kind's check of one document. */
 export interface Verdict {
   readonly id: string;
   readonly faults: readonly DocumentError[];
   readonly needs: readonly string[];
-  /** Omitted by older nodes, which take a placeholder for a literal secret. */
-  readonly knowsPlaceholders?: true;
 }
 
 export interface CheckerDeps {
@@ -40,8 +32,6 @@ export interface CheckerDeps {
   readonly kindNames: () => readonly string[];
   /** The other nodes that appear to be alive. */
   readonly others: () => readonly SelectableNode[];
-  /** The nodes of older releases that do not support tenants. */
-  readonly nodesWithoutTenants: () => readonly string[];
   /** Calls `checkHere` on another node. */
   readonly requestCheck: (
     node: string,
@@ -74,7 +64,7 @@ export async function checkHere(deps: CheckerDeps, resources: readonly StoredRes
 }
 
 async function checkOne(
-  { clock, nodesWithoutTenants }: CheckerDeps,
+  { clock }: CheckerDeps,
   kind: ResourceKind,
   resource: StoredResource,
   { pause, claimed }: CheckBatch,
@@ -83,17 +73,10 @@ async function checkOne(
   try {
     const document = await finishWithPauses(openInSlices(resource), pause);
     await pause();
-    if (resource.sourceWithVariables === undefined && usesVariables(id, document.texts)) {
-      throw new ClusterError('incompatible', 'this document names variables: upgrade all nodes, and apply it again');
-    }
-    const older = kindOf(id) === 'tenant' ? nodesWithoutTenants().join(', ') : '';
-    if (older !== '') {
-      throw new ClusterError('incompatible', `upgrade these nodes first, because they know no tenants: ${older}`);
-    }
     const isDone = await endsInTime(clock, kindCallMs, Promise.resolve(kind.check(document)));
     if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
     addClaims(claimed, id, document, kind.claims?.(document) ?? []);
-    return { id, faults: [], needs: kind.needs?.(document) ?? [], knowsPlaceholders: true };
+    return { id, faults: [], needs: kind.needs?.(document) ?? [], ...verdictFor040 };
   } catch (error) {
     await pause();
     return { id, faults: locateError(sourceOf(resource), error), needs: [] };
@@ -134,13 +117,6 @@ export async function checkInCluster(
   const recordVerdicts = (response: readonly Verdict[]): void => {
     for (const verdict of response) if (unchecked.delete(verdict.id)) verdicts.set(verdict.id, verdict);
   };
-  // An older node may accept a document only because it takes `${...}` for a literal. Discard that verdict if this node
-  // has the kind, and so can check the document itself.
-  const isTrusted = ({ id, faults, knowsPlaceholders }: Verdict): boolean =>
-    knowsPlaceholders === true ||
-    faults.length > 0 ||
-    deps.findKind(id) === undefined ||
-    unchecked.get(id)?.source.includes('${') !== true;
   recordVerdicts(await checkHere(deps, uncheckedAt(self)));
   const pendingNodes = new Set(deps.others().filter((node) => uncheckedAt(node).length > 0));
   const responses = new Listeners<void>();
@@ -149,9 +125,8 @@ export async function checkInCluster(
   for (const node of pendingNodes) {
     void deps
       .requestCheck(node.name, uncheckedAt(node), waitMs)
-      .then(
-        (response) => recordVerdicts(response.filter(isTrusted)),
-        (error: unknown) => logger.debug('a node did not check documents', { node: node.name, error }),
+      .then(recordVerdicts, (error: unknown) =>
+        logger.debug('a node did not check documents', { node: node.name, error }),
       )
       .finally(() => {
         pendingNodes.delete(node);

@@ -410,7 +410,7 @@ export class ResourceEditor {
   ): Promise<Edit> {
     const { drafts, faults: errors } = await readSources(sources, this.#deps.digest, this.#createReadContext());
     // Skip the documents that are unchanged, because they were checked before their commit. Those with `${` are checked
-    // again, because an older release may not have checked their placeholders.
+    // again, because a stored document may have a literal placeholder, which a new one must not.
     const storedResources = this.#deps.mirror.log.resources;
     const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
       (one) => !isSameResource(storedResources.get(one.id), one) || one.source.includes('${'),

@@ -68,10 +68,7 @@ export interface Encryption {
 /** Whether the resource with this id is to be erased from the history. */
 export type IsErased = (id: string) => boolean;
 
-/**
- * The newest head format, written only if a commit is encrypted. A node of an older release rejects it: that node keeps
- * running the resources that it has, and writes nothing.
- */
+/** The newest head format, written only if a commit is encrypted. */
 const newestFormat = 2;
 /**
  * Characters of a commit in one registry key. That is at most 300 KB in UTF-8, which every backend accepts by default.

@@ -20,7 +20,6 @@ import { noteOpening } from '../../host/readiness.ts';
 import { checkRunning } from '../../host/running-node.ts';
 import type { RunningResources } from './node-resources.ts';
 import { awaitNewest, collectReports, findFailures, reportHere, type ReportSources } from './node-reports.ts';
-import { findNodesWithoutTenants, reportNodesWithoutTenants, tenantsTag } from './legacy-nodes.ts';
 import { resourceContract } from './operations.ts';
 import { authorHeader, readCommitOptions, resourceService, toIds } from './api/resource-changes.ts';
 import { readResourceFiles } from './api/resource-files.ts';
@@ -32,7 +31,6 @@ import { boolean, fields, list, text } from '../../config/kinds.ts';
 import { read } from '../../config/read.ts';
 import { findYamlLimits } from '../../config/yaml-limits.ts';
 import type { Field } from '../../config/field.ts';
-import { byTag, findMissingCapability } from '../../host/capabilities.ts';
 import { resourceMetrics } from './resource-metrics.ts';
 import { refuseDeleted, warnOfData } from './tenants/deleted-tenants.ts';
 import { NodeTenants } from './tenants/node-tenants.ts';
@@ -44,7 +42,7 @@ import { hostOf } from '../../host/host-of.ts';
 import { isIsolated } from '../../host/isolated.ts';
 import { followGraces } from './follow-graces.ts';
 import { dataOwnersOf } from '../../host/data-owners.ts';
-import { beforeTag, gracePeriodsTag, variablesTag } from './api/legacy-routing.ts';
+import { tagsFor040 } from '../../host/upgrade-from-0.4.ts';
 
 /** The node options that the resources feature reads. */
 export interface ResourcesHostOptions {
@@ -91,11 +89,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     digest,
     createUniqueId,
     findFields,
-    // A grace period delays the deletion of data after a commit, so that the commit can be undone. It needs disk space,
-    // and support on every node.
-    canUndoLosses: () =>
-      !dataOwnersOf(node).isDiskLow() &&
-      findMissingCapability(node.rpc.instances(resourceContract), byTag(gracePeriodsTag)).length === 0,
+    // A grace period delays the deletion of data after a commit, so that the commit can be undone. It needs disk space.
+    canUndoLosses: () => !dataOwnersOf(node).isDiskLow(),
     // These two keep a new tenant from silently inheriting the data of a deleted tenant with the same name.
     refuseDeleted: (tenants) => refuseDeleted(node, tenants),
     warnOfData: (tenants) => warnOfData(node, tenants),
@@ -118,7 +113,6 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const watchers = new ConfigWatchers(setKind);
   followGraces(node, mirror);
   mirror.changes.add(refresh);
-  reportNodesWithoutTenants(node, mirror);
   // A device report is acknowledged only when every rule and bridge that selects it (its *sinks*) has it. So a deleted
   // rule or bridge must be removed from the list of sinks, or reports would wait for it forever.
   const sinks = durablePublisherOf(node);
@@ -189,7 +183,6 @@ function createCheckerDeps(
     findKind: (id) => kinds.get(id) ?? kinds.get(kindOf(id)),
     kindNames: () => [...kinds.keys(), 'config'].filter((name) => !name.includes('/')).toSorted(),
     others: () => node.members().filter(({ name, status }) => name !== node.name && status === 'alive'),
-    nodesWithoutTenants: () => findNodesWithoutTenants(node.rpc),
     requestCheck: (name, resources, timeoutMs) => client.check(resources, { node: name, timeoutMs }),
   };
 }
@@ -232,7 +225,7 @@ function serve(
   const client = node.rpc.client(resourceContract);
   const tests = new ConnectionTests({
     ...checkerDeps,
-    capableNodes: () => nodesOf(node.rpc, resourceService, 'testHere'),
+    servingNodes: () => nodesOf(node.rpc, resourceService),
     requestTest: (name, draft) => client.testHere(draft, { node: name, timeoutMs: 20_000 }),
   });
   node.rpc.register(
@@ -266,8 +259,7 @@ function serve(
       quotasHere: ({ name }) => readQuotasHere(node, name),
       auditHere: ({ name, search, limit }) => auditOf(node).read(search, limit, name),
     },
-    // The tags announce what this release supports, so that other nodes can detect older releases.
-    { id: 'node', tags: { [variablesTag]: 'yes', [tenantsTag]: 'yes', [beforeTag]: 'yes', [gracePeriodsTag]: 'yes' } },
+    { id: 'node', tags: tagsFor040.resources },
   );
 }
 

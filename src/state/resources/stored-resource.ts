@@ -18,8 +18,7 @@ export interface StoredResource {
   /** The YAML, or a placeholder if `sourceWithVariables` is set. Read it with `sourceOf`. */
   readonly source: string;
   /**
-   * The YAML of a document that uses variables or belongs to a tenant. Older releases would misread such a document, so
-   * `source`, which is all they read, then holds a placeholder that they reject.
+   * The YAML of a document that uses variables or belongs to a tenant. In any other document, `${NAME}` is literal.
    */
   readonly sourceWithVariables?: string;
   /** The files that the YAML includes with `!file`. */
@@ -85,22 +84,32 @@ export function sourceOf({ source, sourceWithVariables = source }: StoredResourc
 }
 
 /**
- * Whether the fields refer to an environment variable, such as `${RULE_TOKEN}`, in a form that older releases do not
- * resolve, and would use as the secret itself. A `config` resource has no secrets.
+ * Whether a `${NAME}` in the stored YAML is a variable. Releases without variables stored such a value as the secret
+ * itself, and it keeps that meaning until the document is applied again.
  */
+export function resolvesVariables({ sourceWithVariables }: StoredResource): boolean {
+  return sourceWithVariables !== undefined;
+}
+
+/** Whether the fields refer to an environment variable, such as `${RULE_TOKEN}`. A `config` resource has no secrets. */
 export function usesVariables(id: string, rawFields: unknown): boolean {
   const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|PRODUCT|RULE)_|"[eE][nN][vV]":"BROKER_/;
   return kindOf(id) !== 'config' && forms.test(JSON.stringify(rawFields));
 }
 
 /**
- * Placeholder for a document that uses variables. It has a YAML alias without an anchor, so an older node fails to
- * parse it, and its error message shows the name of the alias, which advises the upgrade.
+ * Returns the fields that store the YAML of a resource. A placeholder is an alias without an anchor, so that a reader
+ * that takes it for the document fails.
  */
-export const sourceForOlderNodes = 'variables: *upgrade-this-node-to-read-the-variables-of-this-document\n';
-
-/**
- * Stand-in for a tenant's document, which an older node would run with all permissions. It fails like
- * `sourceForOlderNodes`.
- */
-export const tenantSourceForOlderNodes = 'tenant: *upgrade-this-node-to-run-the-resources-of-tenants\n';
+export function toSourceFields(
+  id: string,
+  source: string,
+  hasVariables: boolean,
+): Pick<StoredResource, 'source' | 'sourceWithVariables'> {
+  if (tenantOf(id) === undefined && !hasVariables) return { source };
+  const placeholder =
+    tenantOf(id) === undefined
+      ? 'variables: *upgrade-this-node-to-read-the-variables-of-this-document\n'
+      : 'tenant: *upgrade-this-node-to-run-the-resources-of-tenants\n';
+  return { source: placeholder, sourceWithVariables: source };
+}

@@ -1,8 +1,7 @@
 /**
  * Confines the resource commands of a tenant's login to that tenant. A tenant uses short names, such as `rule/hot`,
  * which the cluster stores as `rule/tenant--acme.hot`. Each `input` translates a request to cluster names. Each
- * `output` translates the result back, drops what belongs to others, and hides revisions by reporting 0. With
- * `isLocal`, the console calls only its own node, because an older node would ignore part of the input.
+ * `output` translates the result back, drops what belongs to others, and hides revisions by reporting 0.
  */
 import { toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
 import { withFullCommit } from '../../host/operations/audit-rule.ts';
@@ -25,21 +24,18 @@ import { ClusterError } from '../../base/errors.ts';
 export const applyOfTenant: TenantCall<readonly ResourceSource[], ResourceCommit> = {
   input: toSources,
   output: toTenantCommit,
-  isLocal: true,
 };
 
 /** `diff` for a tenant. */
 export const diffOfTenant: TenantCall<readonly ResourceSource[], readonly ResourceDifference[]> = {
   input: toSources,
   output: toTenantChanges,
-  isLocal: true,
 };
 
 /** `get` for a tenant. */
 export const getOfTenant: TenantCall<{ readonly filter?: string }, readonly ResourceInfo[]> = {
   input: ({ filter }, tenant) => (filter === undefined ? {} : { filter: toClusterId(tenant, filter) }),
   output: (rows, tenant) => toTenantRows(rows, tenant).map(({ id, nodes, text }) => ({ id, revision: 0, nodes, text })),
-  isLocal: true,
 };
 
 /** `delete` for a tenant. */
@@ -50,7 +46,6 @@ export const deleteOfTenant: TenantCall<Deletion, ResourceCommit> = {
       deletion,
     ),
   output: toTenantCommit,
-  isLocal: true,
 };
 
 /** Limit on a tenant's wait, because the nodes keep waiting even after the caller has gone. */
@@ -70,7 +65,6 @@ export const statusOfTenant: TenantCall<ReportQuery, readonly NodeReport[]> = {
     return waitMs > 0 ? { tenant, waitMs: Math.min(waitMs, waitMsMax) } : { revision: 0 };
   },
   output: (reports, tenant) => reports.flatMap((report) => toTenantReport(report, tenant) ?? []),
-  isLocal: true,
 };
 
 function toTenantReport(

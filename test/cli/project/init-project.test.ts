@@ -112,8 +112,8 @@ describe('scalebus init', () => {
       for (const file of files) {
         const { node, http, mqtt, warnings } = resolveNodeConfig({ config: join(folder, file) }, {});
         assert.deepEqual(
-          [node.refuseOldHandshake, node.resources?.expressionStepsMax, http?.accounts, mqtt?.logins, warnings],
-          [true, 2_000_000, true, [{ kind: 'devices' }], []],
+          [node.resources?.expressionStepsMax, http?.accounts, mqtt?.logins, warnings],
+          [2_000_000, true, [{ kind: 'devices' }], []],
         );
         assert.equal(node.key, read('secrets/cluster-key').trim());
         assert.equal(node.dataKeyFile, join(folder, 'secrets/data-key'));

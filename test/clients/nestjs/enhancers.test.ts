@@ -97,8 +97,7 @@ class Admin {
 }
 
 const setHeader = (host: ArgumentsHost): Observable<unknown> => host.switchToHttp().getResponse().setHeader('a', 'b');
-const countHints = (lines: readonly string[]): number =>
-  lines.filter((line) => line.includes('enhancers: false')).length;
+const countHints = (lines: readonly string[]): number => lines.filter((line) => line.includes('only for HTTP')).length;
 
 describe('the enhancers of NestJS', () => {
   let cluster: SimCluster;
@@ -179,7 +178,7 @@ describe('the enhancers of NestJS', () => {
       cluster.node('app').bus.publishMany('/order', [1, 2]);
       await cluster.pass(100);
       assert.deepEqual([handled, faults, logged.length], [0, 2, 1]);
-      assert.match(logged.join(''), /a guard of Orders\.placed .* getType\(\).* enhancers: false/);
+      assert.match(logged.join(''), /a guard of Orders\.placed .* getType\(\).* another class/);
     });
   }
 
@@ -190,7 +189,7 @@ describe('the enhancers of NestJS', () => {
     filter: UseFilters({ catch: (_error: unknown, host: ArgumentsHost) => setHeader(host) }),
   };
   for (const [kind, enhance] of Object.entries(httpEnhancers)) {
-    it(`name the option that disables an HTTP ${kind}, which is enabled by default`, async () => {
+    it(`give advice on an HTTP ${kind}, unless it is confirmed`, async () => {
       @Controller()
       @enhance
       class Orders {
@@ -214,7 +213,6 @@ describe('the enhancers of NestJS', () => {
       };
       assert.deepEqual(await send({}), [false, 2, 2]);
       assert.deepEqual(await send({ enhancers: true }), [false, 0, kind === 'guard' ? 1 : 0]);
-      assert.deepEqual(await send({ enhancers: false }), [true, 0, 0]);
     });
   }
 
@@ -243,10 +241,8 @@ describe('the enhancers of NestJS', () => {
     assert.deepEqual([faults, countHints([...notices, ...logged])], [2, 0]);
   });
 
-  it('are all skipped with `enhancers: false`, which cannot be combined with global ones', async () => {
-    await start({ providers: [{ provide: 'admin', useValue: new Admin() }] }, { enhancers: false });
-    assert.equal(await cluster.settle(client().echo('hi')), 'hi of other');
-    await assert.rejects(start({}, { enhancers: false, globalEnhancers: true }), { code: 'invalid-options' });
+  it('cannot be disabled', async () => {
+    await assert.rejects(start({}, JSON.parse('{ "enhancers": false }')), { code: 'invalid-options' });
   });
 
   it('do not blame the handler in the log of the node for an event that a guard refuses', async () => {

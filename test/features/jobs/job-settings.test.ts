@@ -13,8 +13,7 @@ describe('the options of a job', () => {
     const times = { keepMs: ms, lateMsMax: ms, timeoutMs: ms, rateLimit: { runs: 1, perMs: ms } };
     const settings = resolveJobSettings({ ...times, retry: { backoffMs: ms, backoffMaxMs: ms } }, 0);
     const { keepMs, lateMsMax, timeoutMs, rateLimit, retry } = settings;
-    const { backoffMs } = resolveJobSettings({ retryMs: ms }, 0).retry;
-    const all = [keepMs, lateMsMax, timeoutMs, rateLimit?.perMs, retry.backoffMs, retry.backoffMaxMs, backoffMs];
+    const all = [keepMs, lateMsMax, timeoutMs, rateLimit?.perMs, retry.backoffMs, retry.backoffMaxMs];
     assert.deepEqual(new Set(all), new Set([1001]));
   });
 
@@ -27,15 +26,5 @@ describe('the options of a job', () => {
     const { keepMs, takeoversMax, schedule } = resolveJobSettings({ at: '0 2 * * *' }, 0);
     assert.deepEqual([keepMs, takeoversMax], [7 * 86_400_000, 10]);
     assert.equal(schedule?.dueAtMs({ plan: schedule.plan, untilMs: 0 }, 0), 2 * 3_600_000);
-  });
-
-  it('keep the meaning of retries and retryMs', () => {
-    assert.equal(resolveJobSettings({}, 0).retry.attempts, 1);
-    assert.deepEqual(resolveJobSettings({ retries: 2, retryMs: 50 }, 0).retry, {
-      attempts: 3,
-      backoffMs: 50,
-      backoffMaxMs: 50,
-    });
-    assert.throws(() => resolveJobSettings({ retries: 2, retry: {} }, 0), /option retry: give it without/);
   });
 });

@@ -10,7 +10,7 @@ describe('the values of jobs', () => {
     assert.deepEqual(toJobValue('it', { id: new Order().id }), { json: { id: plainOrder.id } });
   });
 
-  it('include JSON for earlier releases alongside their exact form', () => {
+  it('include JSON alongside their exact form', () => {
     const input = { at, price: new Price('2'), count: 7n };
     const { json, packed } = toJobValue('it', input);
     assert.deepEqual(json, { at: at.toISOString(), price: '2', count: '7' });

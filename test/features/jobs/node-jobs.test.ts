@@ -148,7 +148,9 @@ describeStores('jobs that are started', () => {
 
   it('are retried with the same input, and then fail with a logged error', async () => {
     await startNodes('a');
-    await define('a', { retries: 2 }, ({ input }: JobRun<string[]>) => Promise.reject(new Error(input.pop())));
+    await define('a', { retry: { attempts: 3, backoff: '1s', backoffMax: '1s' } }, ({ input }: JobRun<string[]>) =>
+      Promise.reject(new Error(input.pop())),
+    );
     await start('x', ['no paper']);
     const { state, attempt, error } = await wait('x');
     assert.deepEqual([state, attempt, error, errors], ['failed', 3, 'no paper', ['a job has failed']]);
@@ -156,7 +158,7 @@ describeStores('jobs that are started', () => {
 
   it('are done even if their result cannot be stored, and say why it is missing', async () => {
     await startNodes('a');
-    await define('a', { retries: 2 }, ({ id }) =>
+    await define('a', { retry: { attempts: 3, backoff: '1s', backoffMax: '1s' } }, ({ id }) =>
       id === 'large' ? 'x'.repeat(20_000) : { toJSON: () => assert.fail('no JSON') },
     );
     for (const [id, code] of Object.entries({ large: 'too-large', 'no JSON': 'invalid-value' })) {
@@ -744,12 +746,7 @@ describeStores('the input of jobs', () => {
   itInRegistry('is checked', async () => {
     await startNodes('a');
     const wrong = ['', '02:00', '61 * * * *', '0 0 30 2 *', '@reboot'].map((at) => ({ at }));
-    for (const options of [
-      ...wrong,
-      { at: '@daily', timeZone: 'Berlin' },
-      { concurrency: 0 },
-      { retries: 1, cron: '' },
-    ]) {
+    for (const options of [...wrong, { at: '@daily', timeZone: 'Berlin' }, { concurrency: 0 }, { cron: '' }]) {
       await assert.rejects(define('a', options), { code: 'invalid-options' });
     }
     await define('a', {});

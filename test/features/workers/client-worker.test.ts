@@ -39,7 +39,7 @@ describe('a client worker that only receives retry', () => {
 
 describe('a client worker whose responses are cut', () => {
   /** Runs a worker against a node that gives these responses, and returns what the worker has sent and reported. */
-  async function run(responses: readonly (readonly string[] | ClusterError)[]) {
+  async function run(responses: readonly (readonly string[])[]) {
     const sim = new SimCluster(1, ['a']);
     const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
     const [takes, entries, errors]: [unknown[], unknown[], string[]] = [[], [], []];
@@ -53,7 +53,6 @@ describe('a client worker whose responses are cut', () => {
       if (response === undefined) return sleep(sim.simulator, 6000).then(() => stop.abort());
       const { resume, busy } = JSON.parse(body);
       takes.push([resume, busy]);
-      if (response instanceof ClusterError) throw response;
       for (const [index, id] of response.entries()) {
         receive(index === 0 ? 'ready' : 'task', JSON.stringify({ id, leaseMs: 30_000 }));
       }
@@ -76,14 +75,6 @@ describe('a client worker whose responses are cut', () => {
       entries: [{ id: 'x' }, { id: 'two', busy: 0 }],
       errors: [],
     });
-  });
-
-  it('omits the fields that a node of 0.3.0 rejects', async () => {
-    const { takes } = await run([new ClusterError('invalid-value', 'the body has the field resume'), ['one']]);
-    assert.deepEqual(takes, [
-      ['', 0],
-      [undefined, undefined],
-    ]);
   });
 });
 

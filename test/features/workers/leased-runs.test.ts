@@ -77,7 +77,7 @@ for (const store of ['the registry', 'a stream']) {
 }
 
 describe('the id of a task', () => {
-  it('contains its run, in the form that 0.3.0 forwards', () => {
+  it('contains its run, as digits before its number', () => {
     const worker = { node: 'b', epoch: 7, worker: 2, right: 'work', name: 'a/b' } as const;
     for (const run of [undefined, '999', '\u{FEFF}ü/😀']) {
       const id = writeWorkId(worker, 9990, run);

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { groupOnlyCapability } from '../../../src/cluster/bus/bypass-mark.ts';
 import { defineService, oneWay } from '../../../src/cluster/rpc/contract.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
@@ -92,17 +91,15 @@ describe('the queued tasks of a worker that leaves', function suite() {
     assert.deepEqual([member, dropped], [[9000], 1]);
   });
 
-  it('skip a node of an earlier release, and a member that has just left', async () => {
+  it('skip a member that has just left', async () => {
     await open();
     const worker = await site.take(group);
     await send(group, 30);
     await site.add('d');
-    const [earlier, member, leaving] = [subscribe('a', 'own'), subscribe('d', 'own'), await site.take(group, 'c')];
-    const capabilities = hostOf(site.node('b')).clusterParts.links.findLink('a')?.peer.capabilities;
-    assert.ok(capabilities instanceof Set && capabilities.delete(groupOnlyCapability));
+    const [member, leaving] = [subscribe('d', 'own'), await site.take(group, 'c')];
     for (const { gone } of [worker, leaving]) gone.cancel();
     await site.pass(1000);
-    assert.deepEqual([earlier, member.length, dropped], [[], 29, 0]);
+    assert.deepEqual([member.length, dropped], [29, 0]);
   });
 
   it('pass the hook onDeliver once, and are confirmed when the next worker has settled them', async () => {

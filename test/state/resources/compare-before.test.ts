@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import type { ResourceCommit } from '../../../src/state/resources/api.ts';
-import { apply } from '../../../src/state/resources/api/resource-changes.ts';
 import { applyOfTenant } from '../../../src/state/resources/tenant-calls.ts';
 import { Plant } from './plant.ts';
 
@@ -38,17 +37,5 @@ describe('an apply that specifies the expected previous documents', () => {
   it('does not let a tenant guess a revision', () => {
     const [source] = applyOfTenant.input([{ file: '', text: '', before: { 'account/anna': 3 } }], 'acme');
     assert.deepEqual(Object.values(source?.before ?? {}), ['3']);
-  });
-
-  it('is not sent to a node that would ignore them', async () => {
-    const older = plant
-      .node('a')
-      .rpc.instances(apply.service.name)
-      .map((one) => Object.assign({}, one, { tags: {} }));
-    const sources = [{ file: '', text: '', before: {} }];
-    await assert.rejects(
-      apply.findSupportingNodes(sources, () => Promise.resolve(older)),
-      { code: 'incompatible' },
-    );
   });
 });

@@ -71,13 +71,4 @@ describe('a connection test', () => {
     await assert.rejects(run('kind: config\nname: c\nvalue: 1'), /documents of the kind bridge/);
     assert.equal(target.logins.length, count);
   });
-
-  it('calls only nodes that have the method', async () => {
-    const instances = plant.node('a').rpc.instances(test.service.name);
-    const older = instances.map((one) => Object.assign({}, one, { service: { ...one.service, methods: {} } }));
-    await assert.rejects(
-      test.findSupportingNodes([], () => Promise.resolve(older)),
-      /upgrade the nodes first/,
-    );
-  });
 });

@@ -109,7 +109,7 @@ describe('secrets of resources', function () {
     assert.equal(plant.node('a').parts.access.keyOf('e'), undefined);
   });
 
-  it('leave a query and a config unchanged, also for older nodes', async () => {
+  it('leave a query and a config unchanged', async () => {
     const query = "{ kind: sql, database: 'postgres://db/a', query: 'select ${username}' }";
     for (const text of [`${broker(query)}\n`, 'kind: config\nname: c\nvalue: ${ACCOUNT_OF_TEST}\n']) {
       const { drafts } = await readSources([{ file: 'f', text }], () => '');

@@ -18,7 +18,7 @@ export interface Episode {
   readonly severity: string;
   readonly raisedMs: number;
   readonly reason?: string;
-  /** The values at the raise, with their peaks. Entries of earlier releases have none. */
+  /** The values at the raise, with their peaks. Not every stored entry has them. */
   readonly readings?: readonly AlarmReading[];
   /** Value of the first entry. The entry that clears the alarm has the value that is back to normal. */
   readonly value: unknown;

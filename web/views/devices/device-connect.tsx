@@ -109,7 +109,7 @@ function explainNoListener({
   userPrefix: tenantUserPrefix,
 }: FleetListeners): string {
   if (nodesWithoutResponse.length > 0) {
-    return `No address is known, because these nodes do not respond or are of an earlier release: ${nodesWithoutResponse.join(', ')}.`;
+    return `No address is known, because these nodes do not respond: ${nodesWithoutResponse.join(', ')}.`;
   }
   if (tenantUserPrefix !== '') return 'No MQTT listener lets your devices log in. Ask the operator of the cluster.';
   if (listeners.length === 0) return 'No node accepts devices by MQTT. Start one with --mqtt HOST:PORT.';

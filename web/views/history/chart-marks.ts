@@ -28,7 +28,7 @@ const accumulatingAggregates: ReadonlySet<HistoryAggregate> = new Set([
 ]);
 
 /**
- * Parses the gaps out of the notes of a history query result. The notes are plain sentences, and nodes of all releases
+ * Parses the gaps out of the notes of a history query result. The notes are plain sentences, and nodes
  * write a gap as `from TIME to TIME REASON`. `unlistedGapCount` is the number of older gaps that the notes only count,
  * and `others` has the remaining notes.
  */

@@ -18,7 +18,7 @@ export function DeviceHistory({
   showsPastAlarms: boolean;
 }): VNode {
   const chartParameters = Object.fromEntries(
-    ['from', 'range', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
+    ['from', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
   );
   const compare = (
     <a class="button" href={linkTo('history', { devices: joinNames([device]), ...chartParameters })}>

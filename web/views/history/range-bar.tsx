@@ -22,11 +22,10 @@ const buttons: readonly (readonly [Move, label: string, sign: string])[] = [
 ];
 
 /**
- * Reads the time range from the URL, and falls back to the given default if it is missing or invalid. Links of earlier
- * releases have `range` instead of `from`.
+ * Reads the time range from the URL, and falls back to the given default if it is missing or invalid.
  */
 export function readRange(defaultRange: string): TimeRange {
-  const urlRange = { from: parameter('from') || parameter('range'), to: parameter('to') };
+  const urlRange = { from: parameter('from'), to: parameter('to') };
   return findSpan(urlRange, Date.now()) === undefined ? { from: defaultRange, to: '' } : urlRange;
 }
 

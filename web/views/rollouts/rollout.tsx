@@ -139,8 +139,8 @@ function Waves({ status }: { status: RolloutStatus }): VNode {
     >
       <Table
         name="Waves"
-        rows={(byWave ?? []).map(({ size, ordered }, index) => ({ size, ordered, number: index + 1 }))}
-        empty="The leading node has an earlier release, which does not count the orders of each wave."
+        rows={byWave.map(({ size, ordered }, index) => ({ size, ordered, number: index + 1 }))}
+        empty="The rollout has no waves."
         columns={[
           ['Wave', ({ number }) => number],
           ['State', ({ number }) => stateOf(number)],

@@ -20,11 +20,8 @@ export interface ClaimLimits {
 /** Limits on the runs that are assigned in one step. */
 interface AssignLimits extends Pick<ClaimLimits, 'takeoversMax'> {
   readonly countMax: number;
-  /**
-   * The workers that are running an attempt in isolation. If undefined, all workers may do so at the same time, as in
-   * earlier releases.
-   */
-  readonly isolatedWorkers: ReadonlySet<string> | undefined;
+  /** The workers that are running an attempt in isolation. */
+  readonly isolatedWorkers: ReadonlySet<string>;
 }
 
 /** Limits on the ended runs that are retained. */
@@ -44,7 +41,7 @@ const groupsPerPeriod = 20;
 
 /**
  * Assigns each of the first waiting runs to the worker with the most unused concurrency. Ties are broken by rendezvous
- * hashing of `toHashKey(run.key)`. Workers of earlier releases compute the same assignment from the same keys.
+ * hashing of `toHashKey(run.key)`.
  */
 export function assignRuns(
   queue: JobQueue,
@@ -80,7 +77,6 @@ function countAllowedIsolations(
   concurrencies: ReadonlyMap<string, number>,
   { isolatedWorkers: trying }: AssignLimits,
 ): number {
-  if (trying === undefined) return Infinity;
   const others = [...concurrencies].filter(([worker, count]) => count > 0 && !trying.has(worker));
   return Math.ceil((others.length + trying.size) / 2) - trying.size;
 }

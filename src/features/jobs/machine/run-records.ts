@@ -2,13 +2,11 @@
  * The stored JSON records of a job: its runs (pieces of work), its schedule and its rate limit. A claim gives a run to
  * one worker for one attempt.
  */
+import { toErrorRecord } from '../../../base/error-record.ts';
 import { codeToResultError, type ResultError } from '../api/machine/discarded-result.ts';
 
 const format = 1;
-/**
- * The format of a run with a start delay. Releases without delays would begin such a run immediately, but they report
- * an unknown format and leave the record alone.
- */
+/** The format of a run with a start delay. */
 const delayedFormat = 2;
 /** The key of every scheduled run, so that they never overlap. No escaped id collides with it. */
 export const scheduledKey = '%scheduled';
@@ -42,7 +40,7 @@ export interface RunRecord {
   readonly progress?: unknown;
   /** Orders the runs that were started in the same registry commit. Not validated when the record is parsed. */
   readonly index?: unknown;
-  /** When the run was stored. Missing if that was done by 0.3.0 or earlier. */
+  /** When the run was stored. Releases up to 0.3.0 stored no such time. */
   readonly createdAtMs?: number | undefined;
   /** When the latest attempt was claimed. */
   readonly startedAtMs?: number | undefined;
@@ -54,7 +52,7 @@ export interface RunRecord {
 
 /**
  * Lets a worker in another process continue its attempt after the node that claimed the run has stopped. The run has no
- * claim then. Its `dueAtMs` is the end of the lease, so all releases leave it alone until then, and repeat it later.
+ * claim then. Its `dueAtMs` is the end of the lease, so workers leave it alone until then, and repeat it later.
  */
 export interface RunLease {
   /** Identifies the worker and its attempt. */
@@ -111,7 +109,7 @@ export interface EndedRecord {
   readonly packed?: unknown;
   /**
    * The run's last record before it ended, from which `retry` starts again. Only failed runs have it, and not those
-   * that an earlier release has ended.
+   * that an earlier release has stored.
    */
   readonly run?: RunRecord | undefined;
 }
@@ -230,7 +228,16 @@ export function findEnded(text: string): EndedRecord | undefined {
     };
   }
   if (state !== 'failed' || typeof error !== 'string') return undefined;
-  return { id, state, attempt, node, endedAtMs, error, ...(isCancelled === true && { isCancelled }), run: toRun(run) };
+  const failed = { id, state, attempt, node, endedAtMs, error } as const;
+  if (isCancelled === true) return { ...failed, isCancelled, run: toRun(run) };
+  return { ...failed, run: toFailedRun(run, error) };
+}
+
+/** 0.3.0 stored a failed run with the `lastError` of an earlier attempt, which is dropped here. */
+function toFailedRun(value: unknown, error: string): RunRecord | undefined {
+  const run = toRun(value);
+  if (run?.lastError === undefined || toErrorRecord(run.lastError).message === error) return run;
+  return { ...run, lastError: undefined };
 }
 
 /** The times of a record, without those that it lacks. */

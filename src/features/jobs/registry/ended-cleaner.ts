@@ -62,10 +62,7 @@ export class EndedCleaner {
   /** Cleans the shard of this round in the background. The count and size limits apply only with `hasLimits`. */
   clean(round: number, keepMs: number, hasLimits: boolean): void {
     const { calls, logger } = this.#deps;
-    // During a rolling upgrade, the job may be about to move to a stream, which has room for many more runs. So only
-    // expired runs are deleted then.
-    const isLimited = hasLimits && !calls.isUpgrading();
-    this.#serialize(() => this.#clean(round % shardCount, keepMs, isLimited)).catch((error: unknown) => {
+    this.#serialize(() => this.#clean(round % shardCount, keepMs, hasLimits)).catch((error: unknown) => {
       if (calls.isRunning) logger.warn('the old runs of a job are not deleted yet', { job: this.#name, error });
     });
   }

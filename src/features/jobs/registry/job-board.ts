@@ -1,17 +1,13 @@
 import { findRendezvous } from '../../../base/rendezvous.ts';
 import type { RegistryEntry } from '../../../state/registry/api/registry-backend.ts';
 import type { RegistryEvent } from '../../../state/registry/api.ts';
-import { blockerName } from '../job-records.ts';
 import { JobQueue, type RunHead, toHead } from '../machine/job-queue.ts';
 import { findEnded, findRun } from '../machine/run-records.ts';
 
 /** Maximum number of runs in one commit. Each needs two conditions or two writes, and etcd accepts 128 in total. */
 export const runsPerCommit = 32;
-/**
- * A worker registers with its concurrency as the value. One that supports the move of a job to a stream adds this
- * prefix, as in `+8`. Earlier releases still parse that as the number 8.
- */
-export const streamSupportPrefix = '+';
+/** Releases up to 0.4.0 store a dummy worker of this name with each job that moves to a stream. It is no worker. */
+const dummyWorker = '%moved';
 
 /** The names of the keys that exist at most once per job. `JobBoard` has a field of the same name for each. */
 const singleKeys = ['schedule', 'full', 'fullOfDelayed', 'rate', 'moved', 'paused'] as const;
@@ -55,10 +51,6 @@ export class JobBoard {
     this.#onUnreadable = onUnreadable;
   }
 
-  get hasLegacyWorker(): boolean {
-    return [...this.nodes.values()].some(({ value }) => !value.startsWith(streamSupportPrefix));
-  }
-
   apply(event: RegistryEvent): void {
     if (event.type === 'changes') {
       for (const change of event.changes) this.#set(change.path, change.type === 'put' ? change : undefined);
@@ -100,9 +92,7 @@ export class JobBoard {
     const [kind, key = '', subkey] = path.slice(this.#root.length + 1).split('/');
     const single = singleKeys.find((name) => name === kind);
     if (single !== undefined) this[single] = entry;
-    // When a job moves to a stream, a dummy worker named `blockerName` is registered. Workers of earlier releases
-    // assign every run to it, and so claim none. This release ignores it.
-    else if ((kind === 'nodes' || kind === 'leases') && key !== blockerName) setOrDelete(this[kind], key, entry);
+    else if ((kind === 'nodes' || kind === 'leases') && key !== dummyWorker) setOrDelete(this[kind], key, entry);
     else if (kind === 'runs' && (subkey === undefined || subkey === 'claim')) {
       setOrDelete(subkey === undefined ? this.#runs : this.claims, key, entry);
       this.#update(key);

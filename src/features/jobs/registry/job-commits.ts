@@ -12,6 +12,7 @@
  * Once the marker `moved` exists, the runs are in a stream, and only the first step remains.
  */
 import { dueNowMs } from '../../../base/time/cautious-time.ts';
+import { jobWorkerPrefixFor040 } from '../../../host/upgrade-from-0.4.ts';
 import type {
   RegistryCommit,
   RegistryCondition,
@@ -31,15 +32,8 @@ import {
   toWaiting,
 } from '../machine/job-rules.ts';
 import { findSchedule, readRecentClaims, scheduledKey } from '../machine/run-records.ts';
-import { streamSupportPrefix, type JobBoard, runsPerCommit } from './job-board.ts';
+import { type JobBoard, runsPerCommit } from './job-board.ts';
 import { boardSizeMax, delayedSizeMax } from './registry-runs.ts';
-
-/**
- * The total size of unfinished runs at which workers of earlier releases set the marker `full`. While the job has such
- * a worker, this one uses the same limit. With its own higher limit, it would keep deleting the marker that the older
- * worker keeps setting.
- */
-const legacySizeMax = 2_000_000;
 
 /** A commit that a worker has to make. */
 export interface JobCommit extends RegistryCommit {
@@ -50,21 +44,13 @@ export interface JobCommit extends RegistryCommit {
   readonly needsIsolation?: true;
 }
 
-/**
- * The next commit that this worker has to make, if any. Every commit has conditions, so a stale board does no harm.
- * `isBoardStalled` means that the board has not changed for a while.
- */
-export function findCommit(
-  job: JobContext,
-  board: JobBoard,
-  session: string,
-  isBoardStalled: boolean,
-): JobCommit | undefined {
+/** The next commit that this worker has to make, if any. Every commit has conditions, so a stale board does no harm. */
+export function findCommit(job: JobContext, board: JobBoard, session: string): JobCommit | undefined {
   const { paths, workerName, concurrency } = job;
   const registration = board.nodes.get(workerName);
-  // A worker registers with its concurrency, after a prefix that distinguishes it from workers of earlier releases.
-  // Once the runs have moved to a stream, it takes none from the registry, so it registers a concurrency of 0.
-  const value = `${streamSupportPrefix}${board.moved === undefined ? concurrency : 0}`;
+  // A worker registers with its concurrency. Once the runs have moved to a stream, it takes none from the registry, so
+  // it registers a concurrency of 0.
+  const value = `${jobWorkerPrefixFor040}${board.moved === undefined ? concurrency : 0}`;
   if (registration?.session !== session || registration.value !== value) {
     const path = paths.node(workerName);
     return { conditions: [unchanged(path, registration)], writes: [{ type: 'put', path, value, session }] };
@@ -72,10 +58,10 @@ export function findCommit(
   if (board.moved !== undefined) return undefined;
   const commit =
     findScheduleCommit(job, board) ??
-    findFullMarkerCommit(paths.full, board.full, measureUsedFraction(job, board)) ??
+    findFullMarkerCommit(paths.full, board.full, measureUsedFraction(board)) ??
     findFullMarkerCommit(paths.fullOfDelayed, board.fullOfDelayed, board.delayedSize / delayedSizeMax) ??
     findDueCommit(job, board) ??
-    findClaimCommit(job, board, { ...registration, session }, isBoardStalled);
+    findClaimCommit(job, board, { ...registration, session });
   return commit && { ...commit, conditions: [...(commit.conditions ?? []), unchanged(paths.moved, undefined)] };
 }
 
@@ -102,12 +88,10 @@ function findScheduleCommit(job: JobContext, board: JobBoard): RegistryCommit | 
 }
 
 /** The used fraction of the limit above which the job accepts no run at all. */
-function measureUsedFraction({ calls }: JobContext, { queue, delayedSize, hasLegacyWorker }: JobBoard): number {
-  const undelayed = (queue.open.size - delayedSize) / (hasLegacyWorker ? legacySizeMax : boardSizeMax);
+function measureUsedFraction({ queue, delayedSize }: JobBoard): number {
+  const undelayed = (queue.open.size - delayedSize) / boardSizeMax;
   // A `RetryLaterError` turns a stored run into a delayed one, however many there are, so the total is limited too.
-  // Workers of 0.3.0 do not know this limit, and would keep deleting the marker.
-  const total = queue.open.size / (boardSizeMax + delayedSizeMax);
-  return total > undelayed && calls.listMembersWithoutControls().length === 0 ? total : undelayed;
+  return Math.max(undelayed, queue.open.size / (boardSizeMax + delayedSizeMax));
 }
 
 /** Sets a `full` marker when the used fraction of its limit exceeds 1, and clears it below 0.9. */
@@ -124,8 +108,7 @@ function findFullMarkerCommit(
 
 /**
  * Turns delayed runs that are due into waiting runs. If workers claimed delayed runs directly, their clocks could
- * disagree on which runs are due, and they would compute different assignments. Workers of earlier releases, which do
- * not know delays, can also claim the runs after this commit.
+ * disagree on which runs are due, and they would compute different assignments.
  */
 function findDueCommit({ paths, clock }: JobContext, board: JobBoard): RegistryCommit | undefined {
   const due = board.queue.findDue(dueNowMs(clock), runsPerCommit);
@@ -140,25 +123,19 @@ function findClaimCommit(
   job: JobContext,
   board: JobBoard,
   registration: Required<RegistryEntry>,
-  isBoardStalled: boolean,
 ): JobCommit | undefined {
   const { paths, nodeName: node, workerName: worker, isolation: probation, settings, clock } = job;
   const { takeoversMax } = settings;
-  const isolatedWorkers = board.hasLegacyWorker
-    ? undefined
-    : job.store.isolations.findWorkers(board.queue, takeoversMax, clock.now());
+  const isolatedWorkers = job.store.isolations.findWorkers(board.queue, takeoversMax, clock.now());
   // While this node tries a run of any job in isolation, claim nothing. That run may crash the process, and new runs
   // would die with it.
   if (probation.job !== undefined || board.paused !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
   const { count: allowedClaims } = findAllowance(recent, settings, clock.wallMs());
-  // Workers of earlier releases ignore priorities, so an old and a new worker may each assign a run to the other, and
-  // neither claims it. If the board has stalled, this worker therefore ignores the others.
-  const workers = isBoardStalled && board.hasLegacyWorker ? new Map([[worker, registration]]) : board.nodes;
-  const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
-    ([name]) => name === worker || isolatedWorkers?.has(name) !== true,
+  const concurrencies = Array.from(board.nodes, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
+    ([name]) => name === worker || !isolatedWorkers.has(name),
   );
-  // The key for rendezvous hashing, which must be the same as in earlier releases. It uses the id of the run.
+  // The key for rendezvous hashing, which must be the same on all workers. It uses the id of the run.
   const toHashKey = (key: string): string => {
     const scheduled = key === scheduledKey ? board.queue.get(key) : undefined;
     return paths.live + (scheduled === undefined ? keyToName(key) : headToRun(scheduled).id);

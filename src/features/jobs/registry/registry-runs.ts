@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../base/errors.ts';
-import type { Registry } from '../../../state/registry/api.ts';
+import type { Registry, RegistryReadOptions } from '../../../state/registry/api.ts';
 import type { RegistryCondition, RegistryWrite } from '../../../state/registry/api/registry-backend.ts';
 import { JobPaths, jobsRoot, keyToName, requireKnownFormat, putRecord, shardCount } from '../job-records.ts';
 import { isEndedState, JobQueue, lastScheduledKey, type RunHead, type RunQuery } from '../machine/job-queue.ts';
@@ -179,12 +179,8 @@ export class RegistryRuns {
   async #commit(changes: readonly RunChange[]): Promise<boolean> {
     const markers = absent(this.paths.moved, ...this.#listFullMarkers(changes));
     const conditions = [...markers, ...changes.flatMap((change) => this.#toConditions(change))];
-    // Workers of earlier releases ignore `index`. They queue the runs of one commit in the order of its writes if they
-    // see it through their watch, but in the order of the paths if they load a snapshot. Sorting the writes by key
-    // gives all of them the same order.
-    const sorted = changes.toSorted((left, right) => (left.key < right.key ? -1 : 1));
-    return (await this.#registry.commit({ conditions, writes: sorted.flatMap((one) => this.#toWrites(one)) }))
-      .committed;
+    const writes = changes.flatMap((change) => this.#toWrites(change));
+    return (await this.#registry.commit({ conditions, writes })).committed;
   }
 
   #toConditions({ key, expected, version: revision }: RunChange): readonly RegistryCondition[] {
@@ -248,6 +244,17 @@ export async function readBoards(registry: Registry): Promise<ReadonlyMap<string
     board.add(entry);
   }
   return boards;
+}
+
+/** The nodes that have registered a worker for a job. */
+export async function listWorkerNodes(
+  paths: JobPaths,
+  registry: Registry,
+  options?: RegistryReadOptions,
+): Promise<readonly string[]> {
+  const board = new JobBoard(paths.live);
+  for (const entry of (await registry.list(paths.nodes, options)).entries) board.add(entry);
+  return board.listNodes();
 }
 
 function* toBatches(runs: readonly RunChange[]): Generator<readonly RunChange[], void> {

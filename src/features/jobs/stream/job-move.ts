@@ -3,23 +3,20 @@
  * docs/internals/jobs.md. First `markMoved` sets the registry key `moved`, called the marker, which freezes the runs in
  * the registry. The stream's leader then imports them into its `QueueJournal`, which is the in-memory queue together
  * with the stream that persists it.
- *
- * Workers of earlier releases do not know the marker. They are stopped by the blocker, a dummy worker whose concurrency
- * is so high that they assign every run to it, and claim none themselves.
  */
 import type { Registry } from '../../../state/registry/api.ts';
 import type { RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.ts';
 import { nameToPath } from '../../../state/registry/api/registry-checks.ts';
-import { blockerName, JobPaths, shardCount, sizesRoot } from '../job-records.ts';
+import { JobPaths, shardCount, sizesRoot } from '../job-records.ts';
 import { toCursor } from '../machine/job-queue.ts';
 import { findSchedule, type RecentClaims } from '../machine/run-records.ts';
-import { streamSupportPrefix, type JobBoard, workerToNode } from '../registry/job-board.ts';
-import type { RegistryRuns } from '../registry/registry-runs.ts';
+import type { JobBoard } from '../registry/job-board.ts';
+import { listWorkerNodes, type RegistryRuns } from '../registry/registry-runs.ts';
 import type { QueueJournal } from './queue-journal.ts';
 
 /**
- * Replaces the schedule in the registry after a move. A worker of an earlier release cannot read it, so it schedules no
- * run and logs that it needs an upgrade.
+ * Replaces the schedule in the registry after a move. An operator deletes this placeholder to reset the schedule in the
+ * stream.
  */
 export const movedSchedule = '{"format":3}';
 
@@ -31,22 +28,17 @@ export const renewedMarker = 'renewed';
 
 const runsPerStep = 1000;
 
-/**
- * True if a worker of the job might not support the move: it runs an earlier release, or shares only the registry with
- * this cluster.
- */
-export async function hasIncompatibleWorker(
+/** True if the job may have a worker that shares only the registry with this cluster, and so cannot reach a stream. */
+export async function mayHaveForeignWorker(
   job: string,
   registry: Registry,
   members: readonly string[],
 ): Promise<boolean> {
   const paths = new JobPaths(job);
-  const workers = (await registry.list(paths.nodes)).entries.filter(({ path }) => path !== paths.node(blockerName));
-  const supportsMove = ({ path, value }: RegistryEntry): boolean =>
-    value.startsWith(streamSupportPrefix) && members.includes(workerToNode(path.slice(paths.nodes.length + 1)));
-  if (workers.length > 0) return !workers.every(supportsMove);
+  const nodes = await listWorkerNodes(paths, registry);
+  if (nodes.length > 0) return nodes.some((node) => !members.includes(node));
   // No worker is registered. If there is a schedule or an ended run, the job has had one. That worker may only be
-  // restarting, and its release is unknown, so assume that it is incompatible.
+  // restarting, and its cluster is unknown.
   for (const path of [paths.schedule, ...Array.from({ length: shardCount }, (_none, shard) => paths.shard(shard))]) {
     if ((await registry.list(path)).entries.length > 0) return true;
   }
@@ -56,39 +48,22 @@ export async function hasIncompatibleWorker(
 /** Sets the marker `moved`, after which no run changes in the registry. Returns false if the move has to wait. */
 export async function markMoved(job: string, registry: Registry, members: readonly string[]): Promise<boolean> {
   const paths = new JobPaths(job);
-  const blocker = { type: 'put', path: paths.node(blockerName), value: '1000000000' } as const;
+  if (await hasMovedMarker(paths, registry)) return true;
+  if (await mayHaveForeignWorker(job, registry, members)) return false;
+  const { value: storedSchedule = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
+  const unneeded = [paths.full, paths.fullOfDelayed, nameToPath(sizesRoot, job)];
+  // The stored schedule is copied into the value of the marker, from which `importEnded` reads it.
+  const writes: RegistryWrite[] = [
+    { type: 'put', path: paths.moved, value: storedSchedule },
+    { type: 'put', path: paths.schedule, value: movedSchedule },
+    ...unneeded.map((path) => ({ type: 'delete', path }) as const),
+  ];
   // Revision 0 means that the key does not exist.
-  const markerIsAbsent = { path: paths.moved, revision: 0 };
-  try {
-    // Register the blocker before checking the workers, so that no old worker slips through. One that registers after
-    // this commit is stopped by the blocker, and one that has registered earlier is found by the check. For now, the
-    // blocker is tied to this node's session, so that it disappears if the node dies.
-    const blocked = await registry.commit({
-      conditions: [markerIsAbsent],
-      writes: [{ ...blocker, session: (await registry.session()).id }],
-    });
-    if (!blocked.committed) return await hasMovedMarker(paths, registry);
-    if (await hasIncompatibleWorker(job, registry, members)) return false;
-    const { value: storedSchedule = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
-    const unneeded = [paths.full, paths.fullOfDelayed, nameToPath(sizesRoot, job)];
-    // The blocker is written again without a session, which makes it permanent. The stored schedule is copied into the
-    // value of the marker, from which `importEnded` reads it.
-    const writes: RegistryWrite[] = [
-      blocker,
-      { type: 'put', path: paths.moved, value: storedSchedule },
-      { type: 'put', path: paths.schedule, value: movedSchedule },
-      ...unneeded.map((path) => ({ type: 'delete', path }) as const),
-    ];
-    const conditions = [
-      markerIsAbsent,
-      { path: blocker.path, revision: blocked.revision },
-      { path: paths.schedule, revision },
-    ];
-    return (await registry.commit({ conditions, writes })).committed;
-  } finally {
-    // Remove the blocker unless the move has happened.
-    await registry.commit({ conditions: [markerIsAbsent], writes: [{ type: 'delete', path: blocker.path }] });
-  }
+  const conditions = [
+    { path: paths.moved, revision: 0 },
+    { path: paths.schedule, revision },
+  ];
+  return (await registry.commit({ conditions, writes })).committed;
 }
 
 /** True if the runs of a job are in its stream. */
@@ -131,10 +106,7 @@ export async function importEnded(
   await journal.stored();
 }
 
-/**
- * Moves the open runs from the registry into the stream. A program of an earlier release can add more to the registry
- * at any time.
- */
+/** Moves the open runs from the registry into the stream. */
 export async function importOpen(journal: QueueJournal, registryRuns: RegistryRuns, board: JobBoard): Promise<void> {
   for (let after = ''; ;) {
     const runs = board.queue.list({ after, count: runsPerStep });

@@ -3,14 +3,7 @@ import type { ServiceClient } from '../../../cluster/rpc/service-types.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { isTransient } from '../../../base/failures.ts';
 import { hashText } from '../../../base/hash.ts';
-import { byHello } from '../../../host/capabilities.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
-import {
-  dataDirectoryCapability,
-  findMembersWithout,
-  jobControlsCapability,
-  jobStreamsCapability,
-} from '../../../host/member-traits.ts';
 import { runOutside } from '../../../io/nodejs/async-context.ts';
 import { streams } from '../../../state/streams/feature.ts';
 import { queueContract } from './queue-contract.ts';
@@ -22,12 +15,6 @@ export type QueueCall<T> = (client: Client, options: { readonly node: string }) 
 
 /** Timeout of a call. The leader responds to a poll or a wait within three seconds. */
 const callTimeoutMs = 8000;
-/**
- * How long the cluster still counts as upgrading after a member of an earlier release without a data directory was last
- * seen. Such a member is typically an application that only starts or executes runs. These are often upgraded long
- * after the servers, so if one disappears, it may well come back with the same old release.
- */
-const restartGraceMs = 180_000;
 
 /**
  * The name of a job's stream. A job name that is not valid for a stream is sanitized, and gets a hash to keep it
@@ -41,14 +28,12 @@ export function jobToStream(job: string): string {
 
 /**
  * Sends this node's calls to the nodes that host the streams of jobs. A job's runs are stored in the registry at first,
- * and move to a stream once all members support that.
+ * and move to a stream once the cluster can host one.
  */
 export class QueueCalls {
   readonly #host: FeatureHost;
   readonly #client: Client;
   #idCount = 0;
-  /** When a member of an earlier release without a data directory was last seen. */
-  #legacySeenAtMs = -Infinity;
 
   constructor(host: FeatureHost) {
     this.#host = host;
@@ -69,38 +54,6 @@ export class QueueCalls {
   /** The nodes that can host a job's stream: those with a data directory and a registry. */
   listServers(): readonly string[] {
     return this.#host.clusterParts.rpc.instances(queueContract.name).map(({ node }) => node);
-  }
-
-  /**
-   * True during a rolling upgrade in which jobs must not move to streams yet: some node could host them, but a member
-   * of an earlier release would not find the runs there.
-   */
-  isUpgrading(): boolean {
-    const { links } = this.#host.clusterParts;
-    const nowMs = this.#host.parts.clock.now();
-    // Members announce their capabilities in the handshake of a link. A member without a link is assumed to lack
-    // support for job streams, and to have a data directory.
-    const legacy = findMembersWithout(this.#host.clusterParts, jobStreamsCapability, 'lacking');
-    const mayHaveDataDirectory = byHello(links, dataDirectoryCapability, 'capable');
-    if (legacy.some((name) => !mayHaveDataDirectory({ name }))) this.#legacySeenAtMs = nowMs;
-    return (legacy.length > 0 || nowMs < this.#legacySeenAtMs + restartGraceMs) && this.listServers().length > 0;
-  }
-
-  /**
-   * The members that run 0.3.0 or earlier. A member without a link does not count, because an operator needs the
-   * controls most while nodes are failing.
-   */
-  listMembersWithoutControls(): readonly string[] {
-    return findMembersWithout(this.#host.clusterParts, jobControlsCapability, 'capable');
-  }
-
-  /** Throws `incompatible` while a member runs 0.3.0 or earlier. */
-  requireControls(action: string): void {
-    const legacy = this.listMembersWithoutControls();
-    if (legacy.length === 0) return;
-    throw new ClusterError('incompatible', `to ${action}, first upgrade ${legacy.slice(0, 10).join(', ')}`, {
-      ran: false,
-    });
   }
 
   /**

@@ -82,7 +82,7 @@ export const queueContract = defineService('scalebus.job-queues', {
     /** Waits for a run to end. Returns `undefined` if it does not end within a few seconds. */
     wait: call<JobRef & { readonly key: string }, RunHead | undefined>(),
     list: call<JobRef & { readonly query: RunQuery }, readonly RunHead[]>(),
-    /** Responds when the leader has seen the job's registry keys up to this revision. Unknown to 0.3.0. */
+    /** Responds when the leader has seen the job's registry keys up to this revision. */
     catchUp: call<JobRef & { readonly revision: number }>(),
     count: call<JobRef, Record<JobListState, number>>(),
   },

@@ -85,10 +85,7 @@ export class QueueLeader {
   readonly #deps: JobsDeps;
   readonly #host: LeaderHost;
   readonly #registryRuns: RegistryRuns;
-  /**
-   * A mirror of the job's registry keys: the leases, the claims from before the move, and runs that programs of earlier
-   * releases still add there.
-   */
+  /** A mirror of the job's registry keys, such as the leases and the claims from before the move. */
   readonly #board: JobBoard;
   readonly #polls: WorkerPolls;
   /** The timer for the next `#step`. */
@@ -299,14 +296,11 @@ export class QueueLeader {
     return runs.length === runsPerStep;
   }
 
-  /** Background work: compacts the log, imports runs from the registry, and checks the schedule and the replicas. */
+  /** Background work: compacts the log, cleans the registry, and checks the schedule and the replicas. */
   async #maintain(): Promise<void> {
     const [journal, registryRuns] = [this.journal, this.#registryRuns];
     const { registry, clock } = this.#deps;
     await journal.compact();
-    // The mirror only triggers the import, which reads the registry afresh. The mirror may lag, and still show a run
-    // that was imported, has ended and has expired since. Importing that run again would repeat it.
-    if (this.#board.queue.open.count > 0) await importOpen(journal, registryRuns, await registryRuns.readBoard());
     const { hasLeftovers, schedule } = journal.memory.state;
     // Delete the ended runs that were imported, but are still in the registry.
     if (hasLeftovers === true) await deleteLeftovers(journal, registryRuns);

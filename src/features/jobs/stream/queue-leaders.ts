@@ -13,7 +13,7 @@ import type { NodeStreams } from '../../../state/streams/api/engine.ts';
 import { streams as streamsFeature } from '../../../state/streams/feature.ts';
 import type { JobsDeps } from '../job-deps.ts';
 import { JobPaths } from '../job-records.ts';
-import { hasIncompatibleWorker, hasMovedMarker, markMoved, renewedMarker } from './job-move.ts';
+import { hasMovedMarker, markMoved, mayHaveForeignWorker, renewedMarker } from './job-move.ts';
 import { jobToStream } from './queue-calls.ts';
 import { type LeaderHost, QueueLeader } from './queue-leader.ts';
 import { QueueJournal } from './queue-journal.ts';
@@ -160,13 +160,11 @@ export class QueueLeaders {
   }
 
   async #prepareMove(job: string): Promise<'refused' | 'prepared' | 'moved'> {
-    const { calls, registry: registryClient } = this.#deps;
+    const { registry: registryClient } = this.#deps;
     const replicas = await this.#findReplicaCount();
     if (replicas === undefined) return 'refused';
     const isMoved = await hasMovedMarker(new JobPaths(job), registryClient);
-    if (!isMoved && (calls.isUpgrading() || (await hasIncompatibleWorker(job, registryClient, this.#listMembers())))) {
-      return 'refused';
-    }
+    if (!isMoved && (await mayHaveForeignWorker(job, registryClient, this.#listMembers()))) return 'refused';
     await this.#prepareStream(job, replicas, isMoved);
     return isMoved ? 'moved' : 'prepared';
   }

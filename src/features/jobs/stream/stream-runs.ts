@@ -79,7 +79,7 @@ export class StreamRuns {
     return this.#submit([key, expected, version, next, recordToText(record)]);
   }
 
-  /** Removes a run that no worker holds. Returns false if it has changed. A leader of 0.3.0 cannot do this. */
+  /** Removes a run that no worker holds. Returns false if it has changed. */
   remove({ key, state, version }: RunHead): Promise<boolean> {
     return this.#submit([key, isEndedState(state) ? 'ended' : 'unclaimed', version, 'unknown', '']);
   }

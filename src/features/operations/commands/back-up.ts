@@ -61,8 +61,6 @@ async function findMissingMajority(
   conditions: NodeStates,
 ): Promise<string | undefined> {
   const all = [...conditions.values()];
-  // An earlier release does not report whether it is a voter.
-  if (all.some(({ storage, voters }) => storage !== 'none' && voters === undefined)) return undefined;
   const voterLists = all.map(listStoredVoters).filter((list) => list.length > 0);
   // Each running voter reports the full list of voters, but one that was removed may still report an outdated list. Use
   // the list that is reported by the largest fraction of the voters on it. The voters on it that have not reported it
@@ -152,14 +150,14 @@ async function fetchConditions(
   statuses: ReadonlyMap<string, string>,
   untilMs: number,
 ): Promise<NodeStates | ClusterError> {
-  const capableNodes = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
+  const servingNodes = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
   for (const [node, status] of statuses) {
     if (status === 'gone') {
       return missingNodeError(node, 'it has left the cluster or failed; the next backup leaves it out');
     }
     if (status !== 'alive') return missingNodeError(node, `it is ${status}; see scalebus members`);
-    if (!capableNodes.has(node)) {
-      return missingNodeError(node, 'it is still starting, has no link, or its release has no backup');
+    if (!servingNodes.has(node)) {
+      return missingNodeError(node, 'it is still starting, or has no link');
     }
   }
   const conditions = new Map<string, NodeCondition>();

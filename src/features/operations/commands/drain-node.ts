@@ -2,11 +2,13 @@ import { ClusterError, errorText, readField } from '../../../base/errors.ts';
 import { endsInTime, sleep } from '../../../base/time/waiting.ts';
 import { withProcessKeptAlive, NodeClock } from '../../../io/nodejs/node-clock.ts';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.ts';
-import { fetchCondition } from '../../../host/operations-service/legacy-condition.ts';
-import { findDrainObstacles, obstaclesToText } from '../../../host/operations-service/drain-obstacles.ts';
+import {
+  fetchCondition,
+  findDrainObstacles,
+  obstaclesToText,
+} from '../../../host/operations-service/drain-obstacles.ts';
 import { invokeOnNode, operationsContract } from '../../../host/operations-service/operations-contract.ts';
 import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
-import { awaitSafeStop, misjudgesPartitions } from './legacy-drain.ts';
 
 const stopMaxMs = 120_000;
 const explainIntervalMs = 3000;
@@ -55,8 +57,6 @@ async function warnIfUnsettled({ guest, pause, terminal }: GuestCommandRuntime, 
     if (unsettled.length === 0) return;
     terminal.note(`${name} has stopped, but ${obstaclesToText({ problems: unsettled, drainingNodes: [] })}: ${advice}`);
   } catch (error) {
-    // For a node of 0.2.0, the check lists the streams, which not every login is allowed to do.
-    if (readField(error, 'code') === 'unauthorized') return;
     terminal.note(`${name} has stopped, but the other nodes could not be checked (${errorText(error)}): ${advice}`);
   }
 }
@@ -85,22 +85,14 @@ async function awaitService({ guest, pause, timeoutMs }: GuestCommandRuntime, na
   for (let waitedMs = 0; ; waitedMs += pollIntervalMs) {
     if ((await guest.instances(operationsContract.name)).some(({ node }) => node === name)) return;
     if (waitedMs >= timeoutMs) {
-      throw new ClusterError('unavailable', `${name} cannot be reached, or its release has no drain; send it SIGTERM`);
+      throw new ClusterError('unavailable', `${name} cannot be reached; send it SIGTERM`);
     }
     await pause(pollIntervalMs);
   }
 }
 
 async function requestDrain(runtime: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
-  const clock = new NodeClock();
-  const untilMs = clock.now() + waitMs;
-  const remainingMs = (): number => untilMs - clock.now();
-  // In a cluster with partitioned streams, the safety check of a node of release 0.2.0 never passes. This command then
-  // does the check and the waiting itself, and tells the node to skip its own.
-  const checksInCommand = waitMs > 0 && (await misjudgesPartitions(runtime, name, remainingMs));
-  if (checksInCommand) await awaitSafeStop(runtime, name, remainingMs, () => describeWait(runtime.guest, name));
-  const request = { waitMs: checksInCommand ? 0 : waitMs };
-  await invokeOnNode(runtime.guest, { node: name, timeoutMs: request.waitMs + runtime.timeoutMs }, 'drain', request);
+  await invokeOnNode(runtime.guest, { node: name, timeoutMs: waitMs + runtime.timeoutMs }, 'drain', { waitMs });
 }
 
 /** Settles like `drained`. Until then, it prints what the node is waiting for whenever that changes. */

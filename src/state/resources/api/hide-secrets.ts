@@ -9,7 +9,7 @@ import { secrecyAt } from '../../../config/secret-paths.ts';
 import { simplify } from '../../../config/similar-names.ts';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.ts';
 import { countSteps, type Sliced } from '../../../base/time/slices.ts';
-import { kindOf, sourceOf, type StoredResource } from '../stored-resource.ts';
+import { kindOf, resolvesVariables, sourceOf, type StoredResource } from '../stored-resource.ts';
 
 /** The placeholder that is shown instead of a secret. If it is passed back to `apply`, the stored value is retained. */
 export const hiddenPlaceholder = '!hidden secret';
@@ -22,9 +22,8 @@ const stepsPerSlice = 4000;
  * one.
  */
 export function showResource(resource: StoredResource, fields?: Field): Sliced<string> {
-  // Without `sourceWithVariables`, the document was stored by an older release that did not expand variables, so a
-  // value such as `${NAME}` is itself the secret. Rules are the exception, because they never accepted literal secrets.
-  const namesVariables = resource.sourceWithVariables !== undefined || kindOf(resource.id) === 'rule';
+  // A literal `${NAME}` is itself the secret. Rules are the exception, because they accept no literal secrets.
+  const namesVariables = resolvesVariables(resource) || kindOf(resource.id) === 'rule';
   return hideSecrets(sourceOf(resource), fields, namesVariables);
 }
 

@@ -11,7 +11,7 @@ import { decodeTextFile } from '../../../config/text-file.ts';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.ts';
 import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.ts';
 import type { ResourceFault } from '../api.ts';
-import { sourceOf, type StoredResource, tenantOf } from '../stored-resource.ts';
+import { resolvesVariables, sourceOf, type StoredResource, tenantOf } from '../stored-resource.ts';
 
 /** An error whose line number counts from the beginning of its document. */
 export type DocumentError = Omit<ResourceFault, 'file'>;
@@ -32,7 +32,7 @@ export function openDocument(resource: StoredResource, warn?: (message: string) 
  * parsed and cached the source.
  */
 export function* openInSlices(resource: StoredResource, warn?: (message: string) => void): Sliced<ResourceDocument> {
-  const { id, revision, sourceWithVariables, phase } = resource;
+  const { id, revision, phase } = resource;
   const source = sourceOf(resource);
   const files = new Map(Object.entries(resource.files));
   // The fields are read in two forms: parsed, and with each scalar as the string that its author typed, so that `0123`
@@ -41,9 +41,8 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
     contentOf(files.get(name)),
   );
   yield;
-  // Revision 0 marks an uncommitted draft. A committed document without `sourceWithVariables` was stored before
-  // variables were supported, so its `${...}` stay literal.
-  const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
+  // Revision 0 marks an uncommitted draft, whose `${...}` are never literal.
+  const keepsPlaceholders = revision > 0 && !resolvesVariables(resource) && source.includes('${');
   const tenant = tenantOf(id);
   // In a tenant's document, `tenant` names the owner and is not passed to the kind. Elsewhere it is an ordinary field.
   const pickKindFields = (parsedFields: unknown): ResourceDocument['fields'] => {

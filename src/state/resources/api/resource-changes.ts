@@ -2,9 +2,7 @@
  * The client side of the RPC service that reads and changes resources, the YAML documents that the cluster runs.
  * Commands and other features use it.
  *
- * `defineWire` creates the typed descriptor of one RPC method. For rolling upgrades, a descriptor can also have
- * `findSupportingNodes`, which returns the nodes whose release supports a given input, or `undefined` if any node will
- * do.
+ * `defineWire` creates the typed descriptor of one RPC method.
  *
  * A command either calls the service directly, with the cluster key, or logs in at a node's web console, which relays
  * the call for that user.
@@ -20,13 +18,6 @@ import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } fr
 import type { ConnectionTest } from '../../../host/resource-kind.ts';
 import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.ts';
 import { noRegistryMessage } from '../node-resources.ts';
-import {
-  findNodesForApply,
-  findNodesForVariables,
-  findNodesForTest,
-  type ListInstances,
-  requireGracePeriodSupport,
-} from './legacy-routing.ts';
 
 /**
  * The service on each node that runs resources. Callers wait briefly for it, because a node that has just started is
@@ -46,8 +37,7 @@ export const beforeInput = optional(
 
 /**
  * Header that asks the node to reject a change after which no administrator account is left. Its value is the login of
- * the user who makes the change. It is omitted if the user has confirmed the change with `--yes`. An older node ignores
- * it.
+ * the user who makes the change. It is omitted if the user has confirmed the change with `--yes`.
  */
 export const authorHeader = 'scalebus-author';
 
@@ -63,18 +53,6 @@ export function readCommitOptions(input: unknown): CommitOptions {
   return { ...(isOn('dryRun') && { dryRun: true }), ...(isOn('purge') && { purge: true }) };
 }
 
-/**
- * Throws if the input asks for a dry run or a purge (the immediate deletion of discarded data), unless all nodes
- * support these options. It is not enough to pick a capable node: an older console that relays the request would drop
- * the option, and a dry run would become a real commit.
- */
-export async function findNodesForCommit(
-  input: unknown,
-  instances: ListInstances,
-): Promise<readonly string[] | undefined> {
-  return Object.keys(readCommitOptions(input)).length === 0 ? undefined : requireGracePeriodSupport(await instances());
-}
-
 /** The resources to delete, each as `kind/name`. */
 export type Deletion = readonly string[] | Confirmable<{ readonly ids: readonly string[] }>;
 
@@ -87,7 +65,7 @@ function hasIds(deletion: Deletion): deletion is Exclude<Deletion, readonly stri
   return isRecord(deletion) && 'ids' in deletion;
 }
 
-/** Combines ids with the options of `input`. Without options it returns the plain array, which all releases accept. */
+/** Combines ids with the options of `input`. Without options it returns the plain array. */
 export function toDeletion(ids: readonly string[], input: unknown): Deletion {
   const options = readCommitOptions(input);
   return Object.keys(options).length === 0 ? ids : { ids, ...options };
@@ -101,26 +79,21 @@ export const get = defineWire(
 );
 
 /** Writes documents as one commit. */
-export const apply = {
-  ...defineWire(resourceService, 'apply', call<readonly Confirmable<ResourceSource>[], ResourceCommit>()),
-  findSupportingNodes: async (
-    sources: readonly ResourceSource[],
-    instances: ListInstances,
-  ): Promise<readonly string[] | undefined> =>
-    (await findNodesForCommit(sources, instances)) ?? findNodesForApply(sources, instances),
-};
+export const apply = defineWire(
+  resourceService,
+  'apply',
+  call<readonly Confirmable<ResourceSource>[], ResourceCommit>(),
+);
 
 /** Returns the changes that documents would make. */
-export const diff = {
-  ...defineWire(resourceService, 'diff', call<readonly ResourceSource[], readonly ResourceDifference[]>(idempotent)),
-  findSupportingNodes: findNodesForVariables,
-};
+export const diff = defineWire(
+  resourceService,
+  'diff',
+  call<readonly ResourceSource[], readonly ResourceDifference[]>(idempotent),
+);
 
 /** Tests the connections of the bridges among the documents, and changes nothing. */
-export const test = {
-  ...defineWire(resourceService, 'test', call<readonly ResourceSource[], readonly ConnectionTest[]>()),
-  findSupportingNodes: findNodesForTest,
-};
+export const test = defineWire(resourceService, 'test', call<readonly ResourceSource[], readonly ConnectionTest[]>());
 
 /**
  * Wraps the YAML of an HTTP request as the one file (`ResourceSource`) to apply. The history shows file names, so the

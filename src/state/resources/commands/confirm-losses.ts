@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../base/errors.ts';
+import { ClusterError } from '../../../base/errors.ts';
 import type { GuestCommandRuntime } from '../../../host/commands/command.ts';
 import type { CommitOptions, ResourceCommit } from '../api.ts';
 import { readCommitOptions } from '../api/resource-changes.ts';
@@ -23,11 +23,7 @@ export async function confirmLosses<Input>(
 ): Promise<Input> {
   const options = readCommitOptions(flags);
   if (terminal.confirm === undefined || json || flags.yes || options.dryRun === true) return toInput(options);
-  const { changes } = await send(toInput({ ...options, dryRun: true })).catch((error: unknown) => {
-    if (readField(error, 'code') !== 'incompatible') throw error;
-    terminal.note('warning: nodes of an earlier release cannot say whether this deletes stored data');
-    return { changes: [] };
-  });
+  const { changes } = await send(toInput({ ...options, dryRun: true }));
   const changesWithLosses = changes.filter(({ deletes }) => deletes !== undefined);
   for (const line of changesWithLosses.flatMap((change) => changeToLines(change, true))) terminal.note(line);
   if (changesWithLosses.length === 0) return toInput(options);

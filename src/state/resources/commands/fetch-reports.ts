@@ -17,22 +17,17 @@ export async function fetchReports(runtime: GuestCommandRuntime): Promise<readon
     const hasNoRegistry = readField(error, 'code') === 'not-found' && readField(error, 'node') === undefined;
     if (!hasNoRegistry || runtime.usesLogin()) throw error;
   }
-  const { guest } = runtime;
-  const [members, instances] = await Promise.all([guest.members(), guest.instances(warningsWire.service.name)]);
-  const names = members.map(({ name }) => name).toSorted();
-  return Promise.all(
-    names.map((name) => fetchHealth(runtime, name, instances.find(({ node }) => node === name)?.service.methods ?? {})),
-  );
+  const names = (await runtime.guest.members()).map(({ name }) => name).toSorted();
+  return Promise.all(names.map((name) => fetchHealth(runtime, name)));
 }
 
-/** `methods` are those of the node's operations service, of which earlier releases have only some. */
-async function fetchHealth({ call }: GuestCommandRuntime, node: string, methods: object): Promise<NodeReport> {
+async function fetchHealth({ call }: GuestCommandRuntime, node: string): Promise<NodeReport> {
   const empty = { node, revision: 0, parts: [], resources: [] };
   try {
     const [{ unsettled }, warnings, notices] = await Promise.all([
       call(wiresOf(operationsContract).condition, undefined, { node }),
-      warningsWire.name in methods ? call(warningsWire, undefined, { node }) : [],
-      noticesWire.name in methods ? call(noticesWire, undefined, { node }) : [],
+      call(warningsWire, undefined, { node }),
+      call(noticesWire, undefined, { node }),
     ]);
     return {
       ...empty,

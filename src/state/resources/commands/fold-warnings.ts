@@ -1,7 +1,6 @@
 /**
  * Finds the cause among the warnings of `scalebus status`. One fault, such as full disks, raises many warnings on every
- * node, and most of their remedies do not help then. Warnings are recognized by their subjects, which nodes of earlier
- * releases send too.
+ * node, and most of their remedies do not help then. Warnings are recognized by their subjects.
  */
 import type { Concern } from '../../../host/node-health.ts';
 import type { NodeReport } from '../api.ts';

@@ -51,10 +51,7 @@ export function revisionToLine({ revision, atMs, note, changes }: ResourceRevisi
 export function reportToLines(report: NodeReport): readonly string[] {
   const { node, state, revision, parts, resources, concerns = [] } = report;
   if (state === 'unused') {
-    return [
-      `${node}: runs no resources, because it has no registry or is of an older release`,
-      ...warningsToLines(concerns),
-    ];
+    return [`${node}: runs no resources, because it has no registry`, ...warningsToLines(concerns)];
   }
   const head =
     state === 'unreachable'

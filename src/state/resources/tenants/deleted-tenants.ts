@@ -67,7 +67,7 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
 
 /**
  * Logs a warning if there is data under the name of a new tenant. The data normally belongs to the same customer, whose
- * tenant was restored. But earlier releases deleted tenants without a marker, so it may be another customer's.
+ * tenant was restored. But a marker can be missing, as in a new registry, so it may be another customer's.
  */
 export async function warnOfData(host: FeatureHost, tenants: readonly string[]): Promise<void> {
   if (tenants.length === 0) return;

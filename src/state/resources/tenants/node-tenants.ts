@@ -1,17 +1,16 @@
 import { tenantTurnsOf, type WaitCause } from '../../../cluster/bus/tenant-turns.ts';
 import { must } from '../../../base/assert.ts';
 import { ClusterError } from '../../../base/errors.ts';
-import { type Concern, healthOf, listNames } from '../../../host/node-health.ts';
+import { type Concern, healthOf } from '../../../host/node-health.ts';
 import { registry } from '../../registry/feature.ts';
 import type { ResourceCommit } from '../api.ts';
-import { resourceService } from '../api/resource-changes.ts';
 import { readSources } from '../read-sources.ts';
 import { kindOf, tenantOf } from '../stored-resource.ts';
 import { tenantToMarker } from './deleted-tenants.ts';
 import { searchCluster } from './search-cluster.ts';
 import { checkName, createUnknownTenantError, ownerOf, refuseRemoving, withoutTenant } from './tenant-phases.ts';
 import { type TenantDeps, TenantRemover } from './tenant-remover.ts';
-import { findOlderNodes, type TenantReport, type TenantRow } from './tenant-wires.ts';
+import type { TenantReport, TenantRow } from './tenant-wires.ts';
 
 /** Timeout of a search for a tenant's data. It is short, because an operator waits for the result. */
 const searchTimeoutMs = 5000;
@@ -52,7 +51,7 @@ export class NodeTenants {
     this.#deps = deps;
     this.#digest = digest;
     this.remover = new TenantRemover(deps);
-    healthOf(deps.host).addCheck(() => [...this.#findOlderNodeWarnings(), ...this.#findThrottlingWarnings()]);
+    healthOf(deps.host).addCheck(() => this.#findThrottlingWarnings());
   }
 
   async list(): Promise<readonly TenantRow[]> {
@@ -87,7 +86,6 @@ export class NodeTenants {
 
   async setSuspended(name: string, isSuspended: boolean): Promise<ResourceCommit> {
     checkName(name);
-    if (isSuspended) this.#requireUpgradedNodes();
     const id = `tenant/${name}`;
     return this.#deps.editor.change(`${isSuspended ? 'suspend' : 'resume'} ${id}`, (resources) => {
       refuseRemoving([{ id }], resources);
@@ -118,7 +116,6 @@ export class NodeTenants {
     const report = await this.info(name);
     if (report.state === 'absent' && report.obstacles.length === 0) throw createUnknownTenantError(name);
     if (!isConfirmed) return report;
-    this.#requireUpgradedNodes();
     const id = `tenant/${name}`;
     const { drafts } = await readSources([{ file: id, text: `kind: tenant\nname: '${name}'\n` }], this.#digest);
     // A deleted tenant has no resource, so create a minimal one, which reserves the name while its data is removed.
@@ -134,13 +131,6 @@ export class NodeTenants {
     return { ...report, state: 'removing' };
   }
 
-  #requireUpgradedNodes(): void {
-    const older = findOlderNodes(this.#deps.host.rpc.instances(resourceService.name));
-    if (older.length === 0) return;
-    const text = `upgrade these nodes first, because they cannot suspend or remove a tenant: ${listNames(older)}`;
-    throw new ClusterError('incompatible', text, { ran: false });
-  }
-
   #findThrottlingWarnings(): readonly Concern[] {
     const throttled = tenantTurnsOf(this.#deps.host.environment.clock).findHeldBack(throttledMinMs);
     return throttled.map(({ tenant, cause }) => ({
@@ -150,14 +140,5 @@ export class NodeTenants {
       message: `They are read more slowly, because ${waitCauses[cause].reason}.`,
       remedy: waitCauses[cause].remedy,
     }));
-  }
-
-  /** Warns if a node of an older release, which would admit suspended tenants, has joined after a suspension. */
-  #findOlderNodeWarnings(): readonly Concern[] {
-    const { host, mirror } = this.#deps;
-    const older = findOlderNodes(host.rpc.instances(resourceService.name));
-    if (older.length === 0 || ![...mirror.log.resources.values()].some(({ phase }) => phase !== undefined)) return [];
-    const message = `nodes of an earlier release let them in: ${listNames(older)}`;
-    return [{ kind: 'at-risk', subject: 'suspended tenants', message, remedy: 'upgrade or stop these nodes' }];
   }
 }

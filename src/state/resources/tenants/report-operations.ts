@@ -24,9 +24,9 @@ const search = flag('--search <TEXT>', 'a part of user, action, subject or resul
 const limit = flag('--limit <N>', 'maximum number of entries, up to 500; 100 by default', nonNegativeInteger);
 /**
  * How a request from a tenant's login is handled. The input is restricted to its own `name`, so the output needs no
- * filtering. With `isLocal`, the console calls only its own node.
+ * filtering.
  */
-const tenants = { input: restrictToTenant, output: unchanged, isLocal: true } as const;
+const tenants = { input: restrictToTenant, output: unchanged } as const;
 
 /**
  * Operations that report usage, quotas and audit entries. The operator can query any tenant, and a tenant only itself.

@@ -8,8 +8,7 @@ import { callEachNode, type NodeResponses } from '../../../host/operations/call-
 import type { Wire, WireInput, WireOutput } from '../../../host/operations/wire.ts';
 import { lostNodesPath } from '../../registry/api/lost-nodes.ts';
 import { registry } from '../../registry/feature.ts';
-import { resourceService } from '../api/resource-changes.ts';
-import { findOlderNodes, type TenantQuery, tenantWires } from './tenant-wires.ts';
+import { type TenantQuery, tenantWires } from './tenant-wires.ts';
 
 /**
  * Registry path with one child key for each node that has a data directory and has seen a tenant. Unlike the
@@ -38,8 +37,6 @@ export interface TenantResponses<Result> extends NodeResponses<Result> {
   readonly away: readonly string[];
   /** Nodes under `tenantNodesPath` that are offline and declared lost. */
   readonly lost: readonly string[];
-  /** Nodes of an older release, which do not have the method. */
-  readonly older: readonly string[];
 }
 
 /** Calls a method on every node. The result also names each node that may hold tenant data but did not respond. */
@@ -54,12 +51,11 @@ export async function callTenantNodes<W extends Wire>(
     registryApi.children(tenantNodesPath),
     registryApi.children(lostNodesPath),
   ]);
-  const older = findOlderNodes(host.rpc.instances(resourceService.name));
   const { answers, missing } = await callEachNode(host.rpc, wire, input, { timeoutMs });
-  const onlineNodes = new Set([...older, ...[...answers, ...missing].map(({ node }) => node)]);
+  const onlineNodes = new Set([...answers, ...missing].map(({ node }) => node));
   const offlineNodes = registeredNodes.filter((node) => !onlineNodes.has(node));
   const away = offlineNodes.filter((node) => !lost.includes(node));
-  return { answers, missing, older, away, lost: offlineNodes.filter((node) => lost.includes(node)) };
+  return { answers, missing, away, lost: offlineNodes.filter((node) => lost.includes(node)) };
 }
 
 /** Searches every node for the data of the given tenants, without changing anything. */
@@ -68,7 +64,7 @@ export async function searchCluster(
   query: TenantQuery,
   timeoutMs: number,
 ): Promise<ClusterSearchResult> {
-  const { answers, missing, away, older } = await callTenantNodes(host, tenantWires.search, query, timeoutMs);
+  const { answers, missing, away } = await callTenantNodes(host, tenantWires.search, query, timeoutMs);
   const counts = new Map<string, Record<string, number>>();
   const sizes = new Map<string, number>();
   for (const { tenant, what, count, bytes, isShared } of answers.flatMap(({ answer }) => answer.counts)) {
@@ -81,7 +77,6 @@ export async function searchCluster(
   const doubts = answers.flatMap(({ node, answer }) => answer.doubts.map((why) => `node ${node}: ${why}`));
   const obstacles = [
     ...away.map((node) => `node ${node} is offline: start it, or give it up with scalebus lose ${node}`),
-    ...older.map((node) => `node ${node} has an earlier release: upgrade it`),
     ...missing.map(({ node, error }) => `node ${node} does not answer: ${error}`),
     ...doubts,
   ];

@@ -15,7 +15,7 @@ import { kindOf, tenantOf } from '../stored-resource.ts';
 import { searchCluster, tenantNodesPath } from './search-cluster.ts';
 import { type FoundItem, type NodeSearchResult, searchNode } from './search-node.ts';
 import { ownerOf } from './tenant-phases.ts';
-import { type TenantQuery, tenantWires } from './tenant-wires.ts';
+import { type TenantQuery } from './tenant-wires.ts';
 
 /**
  * Dependencies shared by the classes that manage the lifecycle of tenants. `mirror` is this node's replica of the
@@ -59,7 +59,7 @@ const searchTimeoutMs = 60_000;
  * has a remover, which sees that phase and deletes the tenant's data on its own node.
  *
  * Each node repeats rounds of searching and deleting until the tenant's resource is gone or has another revision. A
- * node deletes nothing until it has stopped the tenant's resources. The first node that offers the search method also
+ * node deletes nothing until it has stopped the tenant's resources. The first node that runs resources also
  * completes the removal: it erases the tenant's resource once no node reports any data or obstacle. An obstacle is a
  * reason why a search may be incomplete, such as an offline node.
  */
@@ -203,7 +203,7 @@ export class TenantRemover {
     const { host, editor } = this.#deps;
     const { tenant, revision } = removal;
     // Only the first of the nodes that offer the search method completes the removal.
-    if (nodesOf(host.rpc, resourceService, tenantWires.search.name)[0] !== host.name) {
+    if (nodesOf(host.rpc, resourceService)[0] !== host.name) {
       removal.obstacles = [];
       return;
     }

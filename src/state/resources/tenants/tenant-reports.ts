@@ -117,15 +117,13 @@ export async function reportAudit(host: FeatureHost, { name, search = '', limit 
 }
 
 /**
- * Lists the nodes that did not contribute to a report: offline ones (`away`), those whose call failed (`missing`), and
- * those of an `older` release. The original error messages are omitted, because tenants read this list and an error may
- * contain an address.
+ * Lists the nodes that did not contribute to a report: offline ones (`away`), and those whose call failed (`missing`).
+ * The original error messages are omitted, because tenants read this list and an error may contain an address.
  */
-function listMissing({ away, missing, older }: TenantResponses<unknown>): readonly MissingNode[] {
+function listMissing({ away, missing }: TenantResponses<unknown>): readonly MissingNode[] {
   return [
     ...away.map((node) => ({ node, error: 'it is away' })),
     ...missing.map(({ node }) => ({ node, error: 'it does not answer' })),
-    ...older.map((node) => ({ node, error: 'it has an earlier release' })),
   ];
 }
 

@@ -1,8 +1,5 @@
-import type { ServiceInstance } from '../../../cluster/rpc/api.ts';
 import { call } from '../../../cluster/rpc/contract.ts';
-import { ClusterError } from '../../../base/errors.ts';
 import type { AuditEntry } from '../../../host/audit-store.ts';
-import { byMethod, findMissingCapability } from '../../../host/capabilities.ts';
 import type { MissingNode } from '../../../host/operations/call-nodes.ts';
 import type { Rows } from '../../../host/operations/paging.ts';
 import type { QuotaUse } from '../../../host/tenant-part.ts';
@@ -83,35 +80,19 @@ export interface AuditReport extends Rows<AuditEntry> {
 
 /**
  * The RPC methods behind the `scalebus tenant` commands. A *wire* is the typed descriptor of one method. `search` and
- * the methods that end in `Here` cover only the node that is called, and the others the whole cluster. `findAble`
- * selects the nodes that a caller may use during a rolling upgrade.
+ * the methods that end in `Here` cover only the node that is called, and the others the whole cluster.
  */
 export const tenantWires = {
-  list: {
-    ...defineWire(service, 'tenants', call<undefined, readonly TenantRow[]>(idempotent)),
-    findSupportingNodes: findAble,
-  },
-  info: { ...defineWire(service, 'tenantInfo', call<Named, TenantReport>(idempotent)), findSupportingNodes: findAble },
-  suspend: { ...defineWire(service, 'suspendTenant', call<Named, ResourceCommit>()), findSupportingNodes: findAble },
-  resume: { ...defineWire(service, 'resumeTenant', call<Named, ResourceCommit>()), findSupportingNodes: findAble },
-  restore: { ...defineWire(service, 'restoreTenant', call<Named, TenantReport>()), findSupportingNodes: findAble },
-  remove: {
-    ...defineWire(service, 'removeTenant', call<Named & { readonly yes?: boolean }, TenantReport>()),
-    findSupportingNodes: findAble,
-  },
+  list: defineWire(service, 'tenants', call<undefined, readonly TenantRow[]>(idempotent)),
+  info: defineWire(service, 'tenantInfo', call<Named, TenantReport>(idempotent)),
+  suspend: defineWire(service, 'suspendTenant', call<Named, ResourceCommit>()),
+  resume: defineWire(service, 'resumeTenant', call<Named, ResourceCommit>()),
+  restore: defineWire(service, 'restoreTenant', call<Named, TenantReport>()),
+  remove: defineWire(service, 'removeTenant', call<Named & { readonly yes?: boolean }, TenantReport>()),
   search: defineWire(service, 'searchTenants', call<TenantQuery, NodeSearchResult>(idempotent)),
-  usage: {
-    ...defineWire(service, 'tenantUsage', call<UsageRequest, UsageReport>(idempotent)),
-    findSupportingNodes: findAble,
-  },
-  quotas: {
-    ...defineWire(service, 'tenantQuotas', call<TenantRequest, QuotaReport>(idempotent)),
-    findSupportingNodes: findAble,
-  },
-  audit: {
-    ...defineWire(service, 'tenantAudit', call<AuditRequest, AuditReport>(idempotent)),
-    findSupportingNodes: findAble,
-  },
+  usage: defineWire(service, 'tenantUsage', call<UsageRequest, UsageReport>(idempotent)),
+  quotas: defineWire(service, 'tenantQuotas', call<TenantRequest, QuotaReport>(idempotent)),
+  audit: defineWire(service, 'tenantAudit', call<AuditRequest, AuditReport>(idempotent)),
   usageHere: defineWire(service, 'usageHere', call<UsageRequest, readonly UsageRow[]>(idempotent)),
   takeUsage: defineWire(service, 'takeUsage', call<UsageTransfer>(idempotent)),
   quotasHere: defineWire(service, 'quotasHere', call<Named, Readonly<Record<string, number>>>(idempotent)),
@@ -121,20 +102,3 @@ export const tenantWires = {
     call<Named & { readonly search: string; readonly limit: number }, readonly AuditEntry[]>(idempotent),
   ),
 };
-
-/** Returns the nodes of older releases, which would admit a suspended tenant and retain the data of a removed one. */
-export function findOlderNodes(instances: readonly ServiceInstance[]): readonly string[] {
-  return findMissingCapability(instances, byMethod(tenantWires.search.name));
-}
-
-/** Returns the nodes that support the tenant methods, or `undefined` if all do. Throws `incompatible` if none does. */
-async function findAble(
-  _input: unknown,
-  instances: () => Promise<readonly ServiceInstance[]>,
-): Promise<readonly string[] | undefined> {
-  const all = await instances();
-  const older = findOlderNodes(all);
-  if (older.length === 0) return undefined;
-  if (older.length < all.length) return all.flatMap(({ node }) => (older.includes(node) ? [] : node));
-  throw new ClusterError('incompatible', 'no node has this command yet: upgrade the nodes first', { ran: false });
-}

@@ -27,10 +27,10 @@ export async function handOverUsage(host: FeatureHost): Promise<void> {
   try {
     const rows = ledger.read();
     const nodesWithStorage = await registryApi.children(tenantNodesPath);
-    const node = nodesOf(host.rpc, resourceService, tenantWires.takeUsage.name).find(
+    const node = nodesOf(host.rpc, resourceService).find(
       (name) => name !== host.name && nodesWithStorage.includes(name),
     );
-    // A single node, or one among nodes of an earlier release, keeps its rows until it runs again.
+    // A single node keeps its rows until it runs again.
     if (node === undefined) return;
     for (let start = 0; start < rows.length; start += rowsPerCall) {
       const transfer = { id: `${host.name}/${host.epoch}/${start}`, rows: rows.slice(start, start + rowsPerCall) };

@@ -9,7 +9,6 @@ import { kindOf } from '../stored-resource.ts';
 import { searchCluster, tenantNodesPath } from './search-cluster.ts';
 import { ownerOf } from './tenant-phases.ts';
 import type { TenantDeps } from './tenant-remover.ts';
-import { tenantWires } from './tenant-wires.ts';
 import { handOverUsage } from './usage-handover.ts';
 import { ledgerOf } from './usage-ledger.ts';
 
@@ -91,7 +90,7 @@ export class UsageRecorder {
     const revisionsBefore = this.#listTenants();
     if (revisionsBefore.size === 0) return;
     const nodesWithStorage = await host.api(registry).children(tenantNodesPath);
-    const nodes = nodesOf(host.rpc, resourceService, tenantWires.search.name);
+    const nodes = nodesOf(host.rpc, resourceService);
     if ((nodes.find((node) => nodesWithStorage.includes(node)) ?? nodes[0]) !== host.name) {
       // That node may stop before it has measured, so the next save checks again whose turn it is.
       this.#measuredHour = undefined;

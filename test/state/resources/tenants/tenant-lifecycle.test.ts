@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
 import { must } from '../../../../src/base/assert.ts';
 import { type Logger, silentLogger } from '../../../../src/base/logger.ts';
 import { textToBytes } from '../../../../src/base/text.ts';
@@ -279,15 +278,6 @@ describe('the data of a tenant whose documents were deleted', () => {
   const ids = ['account/tenant--acme.admin', 'tenant/acme'];
 
   const warnings: string[] = [];
-  const addOlderNode = async (): Promise<void> => {
-    const older = await site.plant.settle(site.plant.start('c', { registry: false }));
-    const contract = defineService('scalebus.resources', {
-      version: '0.9.0',
-      methods: { get: call<undefined, number>() },
-    });
-    hostOf(older).rpc.register(contract, { get: () => 0 }, { id: 'older' });
-    await site.plant.pass(3000);
-  };
   const listMarkers = (): Promise<readonly string[]> =>
     site.plant.settle(site.node.registry.children('/scalebus/deleted-tenants'));
 
@@ -328,7 +318,7 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.match((await site.apply('root', ...documentsOf('acme'))).text, /tenant restore acme/);
   });
 
-  it('only causes a warning without a marker, as in a new registry or after a deletion by an earlier release', async () => {
+  it('only causes a warning without a marker, as in a new registry', async () => {
     await site.plant.settle(site.node.registry.delete('/scalebus/deleted-tenants/acme'));
     await site.read('root', 'devices/put', { device: 'tenant--early.boiler/b1', entry: {} });
     await site.plant.apply(...documentsOf('acme'), ...documentsOf('early'), ...documentsOf('empty'));
@@ -357,12 +347,6 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.equal((await site.apply('root', '{ kind: tenant, name: other }')).status, 200);
   });
 
-  it('is restored while a node runs an earlier release @slow', async () => {
-    await addOlderNode();
-    await site.read('root', 'tenants/restore', { name: 'acme' });
-    assert.deepEqual(await listMarkers(), []);
-  });
-
   it('can be removed without a node that is declared lost, and no rollback brings its accounts back @slow', async () => {
     const { revision } = must((await site.plant.settle(site.plant.resources.history())).at(0), 'a commit');
     await site.plant.settle(site.plant.node('b').streams.define('tenant--acme.of-b'));
@@ -374,19 +358,6 @@ describe('the data of a tenant whose documents were deleted', () => {
     assert.deepEqual(await listMarkers(), []);
     assert.deepEqual((await site.plant.settle(site.plant.resources.rollback(revision))).changes, []);
     await site.plant.apply(...documentsOf('acme'));
-  });
-
-  it('is not removed while a node runs an earlier release, which also prevents suspending a tenant @slow', async () => {
-    await addOlderNode();
-    for (const [action, name] of [
-      ['remove', 'acme'],
-      ['suspend', 'zeta'],
-    ]) {
-      assert.match(
-        (await site.ask('root', `tenants/${action}`, { name, ...(action === 'remove' && { yes: true }) })).text,
-        /upgrade these nodes first.*: c/,
-      );
-    }
   });
 
   it('is protected from tenants, invalid names, and a `yes` that is not a boolean @slow', async () => {
