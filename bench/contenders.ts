@@ -77,8 +77,8 @@ const roomyItself: Entry = {
 };
 const releasedItself: Entry = {
   ...itself,
-  name: 'scalebus-23bcc59',
-  family: 'scalebus-23bcc59',
+  name: 'scalebus-0.4.0',
+  family: 'scalebus-0.4.0',
   does: ['rpc', 'bus', 'cluster'],
   byName: true,
   settings: 'defaults of that release, built from the history of the clone; only in the benches lone, mqtt and release',

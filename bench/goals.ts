@@ -188,8 +188,8 @@ export const goals: readonly Goal[] = [
   },
   ...['call', 'event'].map((name) => ({
     bench: 'lone',
-    text: `a lone ${name}: median delay relative to the release 23bcc59`,
-    ...beside(name, 'scalebus-23bcc59', 'p50 us'),
+    text: `a lone ${name}: median delay relative to the release 0.4.0`,
+    ...beside(name, 'scalebus-0.4.0', 'p50 us'),
     atMost: 1,
   })),
 ];

@@ -1,6 +1,6 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
 import { errorText, readField } from '../../src/base/errors.ts';
-import { findObstacle, baselineRelease } from '../../test/compatibility/history.ts';
+import { findObstacle } from '../../test/compatibility/previous-release.ts';
 import { entries } from '../contenders.ts';
 import { listNeeded } from '../goals.ts';
 import type { Outcome } from '../harness/lines.ts';
@@ -108,7 +108,7 @@ async function compareWithRelease(options: MqttRun): Promise<void> {
   const groups = cases
     .filter(([name]) => name.endsWith('in bursts') || name === cleanCase)
     .map(([name, traffic]): Case[] => [[`without tenants: ${name}`, traffic, [['scalebus', released, 1]]]]);
-  const why = findObstacle(baselineRelease);
+  const why = findObstacle();
   if (why === undefined) {
     await measureGroups(['scalebus', released], groups, options);
     return;

@@ -1,8 +1,7 @@
 /** The processes of the contenders of the bench `mqtt`, and their turns. */
 import { join } from 'node:path';
 import { errorText } from '../../src/base/errors.ts';
-import { baselineRelease } from '../../test/compatibility/history.ts';
-import { buildRelease } from '../../test/compatibility/old-release.ts';
+import { buildRelease } from '../../test/compatibility/previous-release.ts';
 import { type Agent, Crew } from '../harness/agents.ts';
 import { rootDir } from '../harness/paths.ts';
 import { freePort } from '../harness/ports.ts';
@@ -93,7 +92,7 @@ async function addProcesses(crew: Crew, name: string): Promise<StartedSide> {
   for (let count = 0; count < (clusters[name] ?? 1); count += 1) {
     const port = await freePort();
     const args = ['-c', join(rootDir, 'bench/peers/mosquitto.conf'), '-p', String(port)];
-    const entry = name === released ? join(buildRelease(baselineRelease), 'dist/index.js') : undefined;
+    const entry = name === released ? join(buildRelease(), 'dist/index.js') : undefined;
     const role = name in clusters || name === released ? 'scalebus' : name;
     const spec =
       name === 'mosquitto'

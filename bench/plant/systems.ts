@@ -2,8 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findObstacle } from '../../test/compatibility/history.ts';
-import { buildRelease } from '../../test/compatibility/old-release.ts';
+import { buildRelease, findObstacle } from '../../test/compatibility/previous-release.ts';
 import { findMissingServer } from '../fleet/storm/systems.ts';
 import { type Agent, Crew } from '../harness/agents.ts';
 import { startMosquitto } from '../harness/mosquitto.ts';
@@ -62,7 +61,6 @@ interface Place {
 
 /** The time for all devices to connect grows with their number. */
 const connectMsPerDevice = 20;
-const release = '66c365bb';
 /** The default of a node. */
 const usualLingerMaxMs = 200;
 
@@ -78,7 +76,7 @@ export function isReplicatedPeer(name: SystemName): name is ReplicatedPeer {
 /** Says what to install; `undefined` if it can run. */
 export function findMissing(name: SystemName): string | undefined {
   if (isOurs(name) || name === 'limit') return undefined;
-  if (name === 'release') return findObstacle(release);
+  if (name === 'release') return findObstacle();
   return name === 'stack'
     ? (findMissingServer('mosquitto') ?? findMissingStore('postgresql'))
     : findMissingServer(name);
@@ -128,7 +126,7 @@ function startServers(name: SystemName, settings: NodeSettings, place: Place): P
   if (name === 'limit') return startLimit(settings, place);
   if (isReplicatedPeer(name)) return startReplicatedPeer(name, place);
   if (name !== 'release') return startPeer(name, place);
-  return startNodes({ ...settings, count: 3, entry: join(buildRelease(release), 'dist/index.js') }, place);
+  return startNodes({ ...settings, count: 3, entry: join(buildRelease(), 'dist/index.js') }, place);
 }
 
 async function startLimit({ lingerMaxMs = usualLingerMaxMs }: NodeSettings, { crew, folder }: Place): Promise<Started> {

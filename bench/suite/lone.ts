@@ -1,6 +1,5 @@
 /** A call or an event that has nobody to share a write with, beside the same in the last release. */
 import assert from 'node:assert/strict';
-import { baselineRelease } from '../../test/compatibility/history.ts';
 import type { Entry } from '../contender.ts';
 import { chooseEntries } from '../contenders.ts';
 import { Crew } from '../harness/agents.ts';
@@ -50,7 +49,7 @@ const prepareEvents: Prepare = async (run, entry, place) => {
 /** The bench `lone`. */
 export const loneBench: Bench = {
   name: 'lone',
-  summary: `one call or one event at a time between two nodes, beside the release ${baselineRelease}`,
+  summary: 'one call or one event at a time between two nodes, beside an earlier release',
   cases: 4,
   async run(run) {
     const more = chooseReleased(run);

@@ -1,5 +1,4 @@
 /** What a program that uses only calls and events pays for the features that came after the last release. */
-import { baselineRelease } from '../../test/compatibility/history.ts';
 import type { Bench, Case } from '../harness/run.ts';
 import { type BusCase, measureBus } from './bus.ts';
 import { chooseReleased, released, withPackage } from './released.ts';
@@ -26,7 +25,7 @@ const events: BusCase = {
 /** The bench `release`. */
 export const releaseBench: Bench = {
   name: 'release',
-  summary: `start to joined, memory at rest, calls and events, beside the release ${baselineRelease}`,
+  summary: 'start to joined, memory at rest, calls and events, beside an earlier release',
   cases: 4,
   async run(run) {
     const both = chooseReleased(run);

@@ -14,10 +14,11 @@ const hourSeconds = 3600;
 const reporter = ['--reporter', './scripts/tests/count-reporter.js'];
 
 const compileBench = "import { compile } from './bench/harness/compile.ts'; await compile();";
+const buildRelease =
+  "import { buildRelease, findObstacle } from './test/compatibility/previous-release.ts'; console.log(findObstacle() ?? buildRelease());";
 
 /** The tests of the package that CI runs. */
 const basicPackageTests = [
-  'test/compatibility/one-cluster.slow.test.ts',
   'test/package/contents.test.ts',
   'test/package/core-entry.test.ts',
   'test/package/first-example.test.ts',
@@ -72,7 +73,7 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
       name: 'package/basic',
       command: `CI= ${toCommand('package', basicPackageTests)}`,
     },
-    ...eachFile('compatibility', 'loopback', needsNoOlderBuild).map(withPreviousRelease),
+    ...eachFile('compatibility', 'loopback'),
     ...eachFile('processes', 'loopback', (path) => basicProcessTests.test(path)),
     ...slow.filter(({ name }) => name === 'slow/cluster'),
     seeds('one-each', '--seeds 1'),
@@ -128,22 +129,17 @@ function listFirstStage(): Stage {
     check('unused', 'npx knip && npx knip --production --include files,dependencies'),
     // The gates of the next stage would each begin these builds, and those of the bench in the same folder.
     check('build', `npm run build && node --input-type=module --eval ${quote(compileBench)}`),
+    // The release installs its own dependencies, and most gates that use it have no network.
+    {
+      ...check('previous-release', `node --input-type=module --eval ${quote(buildRelease)}`),
+      needs: 'internet',
+    } as const,
   ];
   return { gates, isPrecondition: true };
 }
 
 function check(name: string, command: string): Gate {
   return { name, command, needs: 'core', limitSeconds: 600 };
-}
-
-function withPreviousRelease(gate: Gate): Gate {
-  return withVariables('SCALEBUS_RELEASES=previous', gate);
-}
-
-/** A test either builds no release, or follows `SCALEBUS_RELEASES`, or is about one older release. */
-function needsNoOlderBuild(path: string): boolean {
-  const text = readFileSync(path, 'utf8');
-  return !text.includes('needRelease(') || /\b(?:selectBuilds|previousRelease)\b/.test(text);
 }
 
 /** Debian's PostgreSQL is some years old. */

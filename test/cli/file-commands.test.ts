@@ -4,9 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Ajv, type ValidateFunction } from 'ajv';
 import { createProgram } from '../../src/cli/commands.ts';
-import { parseYaml } from '../../src/config/yaml.ts';
 import { must } from '../../src/base/assert.ts';
-import { readYamlFiles } from '../compatibility/read-yaml.ts';
 import { readNamedBlock } from '../docs/snippets.ts';
 import { KeptTerminal } from './cli-fixture.ts';
 
@@ -209,21 +207,6 @@ describe('scalebus schema @slow', () => {
   it('has the doc comments as descriptions', () => {
     assert.ok(/"description": "Time that `stop\(\)` gives running calls/.test(text));
     assert.ok(/"description": "Number of slots into which/.test(text));
-  });
-
-  it('accepts files written for the last release', () => {
-    const refused = readYamlFiles().flatMap(({ reader, name, text: yaml }) => {
-      const holds = checks.get(reader === 'resource' ? 'resources' : reader);
-      const documents = [...parseYaml(yaml, { merge: true })].filter(({ isEmpty }) => !isEmpty);
-      return documents.flatMap((one) =>
-        holds?.(one.values().value) === false ? [`${reader} ${name} ${JSON.stringify(holds.errors?.[0])}`] : [],
-      );
-    });
-    // The schema has two spellings of each name, while the reader also ignores letter case.
-    assert.deepEqual(
-      refused.filter((line) => !line.includes('"Connect_Timeout"')),
-      [],
-    );
   });
 
   it('refuses unknown fields and wrong values', () => {

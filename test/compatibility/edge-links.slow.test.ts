@@ -2,14 +2,13 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../src/base/logger.ts';
 import { listEdgesWire } from '../../src/features/edge/api/edge-info.ts';
 import { callWire } from '../../src/host/operations/call-nodes.ts';
 import * as today from '../../src/index.ts';
 import { eventually } from '../integration/process-fixture.ts';
-import { CutProxy } from '../servers/cut-proxy.ts';
-import { buildRelease, needRelease } from './old-release.ts';
+import { needRelease, previousRelease } from './previous-release.ts';
+import { loadRelease } from './product.ts';
 
 const key = 'the secret of hall 1';
 const hall = {
@@ -24,21 +23,21 @@ const hall = {
 };
 
 for (const newer of ['hub', 'edge'] as const) {
-  describe(`an edge link with the release 23bcc59, where the ${newer} is newer`, function suite() {
+  describe(`an edge link with ${previousRelease.version}, where the ${newer} is newer`, function suite() {
     this.timeout(240_000);
     const nodes: today.ClusterNode[] = [];
     let folder: string;
-    before(function prepare() {
+    beforeEach(function prepare() {
       folder = mkdtempSync(join(tmpdir(), 'edge-links-'));
-      needRelease(this, '23bcc59');
+      needRelease(this);
     });
-    after(async () => {
-      for (const node of nodes.toReversed()) await node.stop();
+    afterEach(async () => {
+      for (const node of nodes.splice(0).toReversed()) await node.stop();
       rmSync(folder, { recursive: true });
     });
 
     it('carries what the account allows, in both directions', async () => {
-      const old: typeof today = await import(pathToFileURL(join(buildRelease('23bcc59'), 'dist/index.js')).href);
+      const old = await loadRelease();
       const [ofHub, ofEdge] = newer === 'hub' ? [today, old] : [old, today];
       const start = async (from: typeof today, name: string, more: today.NodeOptions): Promise<today.ClusterNode> => {
         const node = from.createNode({
@@ -83,70 +82,9 @@ for (const newer of ['hub', 'edge'] as const) {
       for await (const { topic } of all.read()) if (topics.push(topic) === 1) break;
       assert.deepEqual(topics, ['/hall/kept/a']);
     });
-  });
-}
-
-describe('an edge whose hub has the release 23bcc59', function suite() {
-  this.timeout(240_000);
-  const nodes: today.ClusterNode[] = [];
-  const proxy = new CutProxy();
-  let folder: string;
-  before(function prepare() {
-    folder = mkdtempSync(join(tmpdir(), 'edge-links-'));
-    needRelease(this, '23bcc59');
-  });
-  after(async () => {
-    proxy.close();
-    for (const node of nodes.toReversed()) await node.stop();
-    rmSync(folder, { recursive: true });
-  });
-
-  it('fails over to another node when its network path is cut, without waiting for its link to end', async () => {
-    const old: typeof today = await import(pathToFileURL(join(buildRelease('23bcc59'), 'dist/index.js')).href);
-    const start = async (from: typeof today, name: string, more: today.NodeOptions): Promise<today.ClusterNode> => {
-      const node = from.createNode({ name, port: 0, seeds: [], logger: false, data: join(folder, name), ...more });
-      nodes.push(node);
-      await node.start();
-      return node;
-    };
-    const center = { label: 'center', key: 'the key of the cluster', accounts: { hall } };
-    const first = await start(old, 'first', center);
-    const second = await start(old, 'second', { ...center, seeds: [first.address] });
-    const all = await first.streams.define('all', { sources: [{ edge: '*', stream: 'kept' }] });
-    const port = await proxy.listen(Number(first.address.split(':').at(-1)));
-    const warnings: string[] = [];
-    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-    const edge = await start(today, 'hall', {
-      label: 'hall',
-      logger,
-      edge: { hub: [`127.0.0.1:${port}`, second.address], key },
-    });
-    const kept = await edge.streams.define('kept');
-    await kept.append(1);
-    await eventually('the first record crosses', async () => (await all.info()).next === 2);
-    proxy.cut();
-    await kept.append(2);
-    await eventually('the second record crosses', async () => (await all.info()).next === 3);
-    assert.ok(warnings.includes('the node of the hub does not answer, so this edge moves on'));
-  });
-});
-
-for (const newer of ['hub', 'edge'] as const) {
-  describe(`an edge link with the release 0.3.0, where the ${newer} is newer`, function suite() {
-    this.timeout(240_000);
-    const nodes: today.ClusterNode[] = [];
-    let folder: string;
-    before(function prepare() {
-      folder = mkdtempSync(join(tmpdir(), 'edge-links-'));
-      needRelease(this, '5702b6459');
-    });
-    after(async () => {
-      for (const node of nodes.toReversed()) await node.stop();
-      rmSync(folder, { recursive: true });
-    });
 
     it('gives the reports to a rule of the hub although the edge has one of that name, and repeats no output', async () => {
-      const old: typeof today = await import(pathToFileURL(join(buildRelease('5702b6459'), 'dist/index.js')).href);
+      const old = await loadRelease();
       const [ofHub, ofEdge] = newer === 'hub' ? [today, old] : [old, today];
       const warnings: string[] = [];
       const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
@@ -167,16 +105,16 @@ for (const newer of ['hub', 'edge'] as const) {
         edge.bus.publish(from.replace('{device}', 'k1'), { properties: { wet: true } });
         return (await ofHub.clusterAlarms(hub).list()).total === 1;
       });
-      assert.deepEqual(await edge.streams.list(), []);
       assert.deepEqual(
         warnings.filter((warning) => /edge|hub/.test(warning)),
         [],
       );
-      if (newer === 'edge') return;
-      const listed = await callWire(hub.rpc, listEdgesWire, {}, {});
+      const list = () => callWire(hub.rpc, listEdgesWire, {}, {});
+      await eventually('the edge has sent its status', async () => (await list())[0]?.release !== undefined);
+      const listed = await list();
       assert.deepEqual(
         listed.map(({ edge: name, state, release }) => [name, state, release]),
-        [['hall', 'connected', undefined]],
+        [['hall', 'connected', ofEdge.packageVersion]],
       );
       // The link keeps the order, so a second output would reach the edge before the one that only the hub makes.
       const forward = (name: string): string =>

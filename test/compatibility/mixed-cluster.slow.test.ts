@@ -1,4 +1,4 @@
-/** A node of each release and a node of today in one cluster, as during an upgrade, and the command line of each against the other. */
+/** A node of the previous release and a node of today in one cluster, as during an upgrade, and the command line of each against the other. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,189 +7,232 @@ import { firstValueFrom } from 'rxjs';
 import { readField } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/index.ts';
 import { eventually } from '../integration/process-fixture.ts';
-import { earlyRelease, recordedReleases, selectBuilds, todayFolder } from './history.ts';
-import { buildRelease, needRelease } from './old-release.ts';
+import { needRelease, previousRelease } from './previous-release.ts';
 import { Plant, readValues } from './plant.ts';
-import { loadPackage, loadSources, type Product } from './product.ts';
-import { assertNoLoss } from './record-file.ts';
+import { loadRelease, loadToday, type Product } from './product.ts';
 
 const handled = { level: 'handled' } as const;
 
-for (const release of selectBuilds(recordedReleases)) {
-  describe(`${release} and the current version`, function mixedCluster() {
-    this.timeout(180_000);
-    const folders: string[] = [];
-    let old: Product;
-    let today: Product;
+describe(`${previousRelease.version} and the current version`, function mixedCluster() {
+  this.timeout(180_000);
+  const folders: string[] = [];
+  let old: Product;
+  let today: Product;
 
-    const createFolder = (): string => {
-      const folder = mkdtempSync(join(tmpdir(), 'scalebus-mixed-'));
-      folders.push(folder);
-      return folder;
-    };
+  const createFolder = (): string => {
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-mixed-'));
+    folders.push(folder);
+    return folder;
+  };
 
-    before(async function build() {
-      needRelease(this, release);
-      [old, today] = [await loadPackage(buildRelease(release)), await loadSources(todayFolder)];
-    });
-    after(() => {
-      for (const folder of folders) rmSync(folder, { recursive: true });
-    });
+  before(async function build() {
+    needRelease(this);
+    [old, today] = [await loadRelease(), await loadToday()];
+  });
+  after(() => {
+    for (const folder of folders) rmSync(folder, { recursive: true });
+  });
 
-    for (const isOldFirst of [true, false]) {
-      describe(`in one cluster whose registry, broker and bridge are ${isOldFirst ? 'old' : 'new'}`, () => {
-        let plant: Plant;
-        let ofA: Product;
-        let ofB: Product;
-        const bothWays = (): ReadonlyArray<readonly [ClusterNode, ClusterNode]> => [
-          [plant.a, plant.b],
-          [plant.b, plant.a],
-        ];
-
-        before(async () => {
-          [ofA, ofB] = isOldFirst ? [old, today] : [today, old];
-          plant = new Plant(ofA, ofB, createFolder());
-          await plant.start();
-          await plant.apply(plant.b);
-        });
-        after(() => plant.stop());
-
-        it('run the same resources, whichever node applies them', async () => {
-          const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
-          assert.deepEqual(
-            states.filter(({ state }) => state !== 'ready'),
-            [],
-          );
-          assert.equal(new Set(states.map(({ id }) => id)).size, 12);
-          assert.deepEqual(await plant.apply(plant.a), []);
-        });
-
-        it('carry events and calls', async () => {
-          for (const [from, to] of bothWays()) {
-            const event = firstValueFrom(to.bus.observe(`/to/${to.name}`));
-            const publish = () => from.bus.publishConfirmed(`/to/${to.name}`, { n: 1 }, handled);
-            await eventually('the event is confirmed', async () => (await publish()).confirmed.includes(to.name));
-            assert.deepEqual((await event).value, { n: 1 });
-            const define = ({ defineService, call }: Product) =>
-              defineService(`echo-${to.name}`, { version: '1.0.0', methods: { say: call<string, string>() } });
-            const [served, called] = to === plant.a ? [define(ofA), define(ofB)] : [define(ofB), define(ofA)];
-            to.rpc.register(served, { say: (text) => `${to.name}: ${text}` });
-            await from.rpc.whenAvailable(called);
-            assert.equal(await from.rpc.client(called).say('hello'), `${to.name}: hello`);
-          }
-        });
-
-        it('replicate streams for each other', async () => {
-          for (const [leader, other] of bothWays()) {
-            const [name, definition] = [`of-${leader.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
-            await leader.streams.define(name, definition);
-            const stream = await other.streams.define(name, definition);
-            assert.deepEqual(await stream.append('one'), { sequence: 1, repeated: false, copies: 2 });
-            for await (const delivery of stream.consumer('billing')) {
-              await delivery.done();
-              break;
-            }
-            assert.deepEqual(await readValues(leader, name), ['one']);
-            assert.equal((await (await leader.streams.open(name)).consumer('billing').info()).pending, 0);
-          }
-        });
-
-        it('store each record once that the other node appends in a batch', async () => {
-          for (const [leader, other] of bothWays()) {
-            const name = `batches-of-${leader.name}`;
-            await leader.streams.define(name, { copies: 2 });
-            const stream = await other.streams.define(name, { copies: 2 });
-            const sequences: number[] = [];
-            for (const batch of [
-              [1, 2, 3],
-              [4, 5],
-            ]) {
-              const receipts = await Promise.all(batch.map((value) => stream.append(value)));
-              sequences.push(...receipts.map(({ sequence }) => sequence));
-            }
-            assert.deepEqual(sequences, [1, 2, 3, 4, 5]);
-            assert.deepEqual(await readValues(leader, name), sequences);
-          }
-        });
-
-        if (release === earlyRelease) {
-          it('store no stream in a format that the old node cannot read', async () => {
-            const { streams } = isOldFirst ? plant.b : plant.a;
-            await streams.define('changed', { copies: 2 });
-            const refusal = { code: 'incompatible', message: /cannot change while node [ab] has an earlier release/ };
-            await assert.rejects(streams.update('changed', { strict: true }), refusal);
-            const three = await streams.define('three', { copies: 3 });
-            assert.equal((await three.append('one')).copies, 1);
-          });
-        }
-
-        it('share objects, counters and devices', async () => {
-          const keys = Array.from({ length: 24 }, (_, index) => String(index));
-          for (const [round, node] of [plant.a, plant.b].entries()) {
-            for (const key of keys) {
-              assert.equal(await node.objects.get('order', key)['pay']?.(1), round + 1);
-              assert.equal(await node.shared.counter(key).add(), round + 1);
-              assert.equal(await node.devices.put(`boiler/${key}`), round === 0 ? 'added' : 'unchanged');
-            }
-          }
-          let owners: readonly (string | undefined)[] = [];
-          // The first node begins with all slots, and a slot has no owner while it moves.
-          await eventually(
-            'each key has an owner',
-            async () => {
-              owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
-              return !owners.includes(undefined) && new Set(owners).size === 2;
-            },
-            60_000,
-          );
-          assert.deepEqual(new Set(owners), new Set(['a', 'b']));
-        });
-
-        it('share the state of rules, and the queue of a bridge', async () => {
-          for (let boiler = 0; boiler < 16; boiler += 1) {
-            await (boiler % 2 === 0 ? plant.a : plant.b).bus.publishConfirmed(`/heat/b${boiler}`, 90, handled);
-          }
-          for (const alarms of [ofA.clusterAlarms(plant.a), ofB.clusterAlarms(plant.b)]) {
-            await eventually('all alarms are raised', async () => (await alarms.list({})).alarms.length === 16);
-          }
-          await plant.b.bridges.send('cloud', '/cloud/up', 'one');
-          await eventually('the bridge delivers', () => plant.delivered.includes('one'));
-        });
-
-        it('accept records from an edge of the other version', async () => {
-          await plant.a.streams.define('halls', { sources: [{ edge: '*', stream: 'hall' }] });
-          const edge = await plant.startEdge(ofB, plant.a.address);
-          await (await edge.streams.define('hall')).append('sent');
-          await eventually('the hub has the record', async () => (await readValues(plant.b, 'halls')).includes('sent'));
-        });
-      });
-    }
-
-    describe('with --json', () => {
-      let expected: Session;
+  for (const isOldFirst of [true, false]) {
+    describe(`in one cluster whose registry, broker and bridge are ${isOldFirst ? 'old' : 'new'}`, () => {
+      let plant: Plant;
+      let ofA: Product;
+      let ofB: Product;
+      const bothWays = (): ReadonlyArray<readonly [ClusterNode, ClusterNode]> => [
+        [plant.a, plant.b],
+        [plant.b, plant.a],
+      ];
 
       before(async () => {
-        expected = await typeCommands(old, old, createFolder());
-        const failed = commands.filter((line, index) => (expected[index]?.exitCode === 0) === line.startsWith('!'));
-        assert.deepEqual(failed, [], 'the old release itself must do as the list says');
+        [ofA, ofB] = isOldFirst ? [old, today] : [today, old];
+        plant = new Plant(ofA, ofB, createFolder());
+        await plant.start();
+        await plant.apply(plant.b);
+      });
+      after(() => plant.stop());
+
+      it('run the same resources, whichever node applies them', async () => {
+        const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
+        assert.deepEqual(
+          states.filter(({ state }) => state !== 'ready'),
+          [],
+        );
+        assert.equal(new Set(states.map(({ id }) => id)).size, 12);
+        assert.deepEqual(await plant.apply(plant.a), []);
       });
 
-      it('the old command line prints the same for new nodes', async () => {
-        assertNoLoss(compareSessions(expected, await typeCommands(old, today, createFolder())));
+      it('carry events and calls', async () => {
+        for (const [from, to] of bothWays()) {
+          const event = firstValueFrom(to.bus.observe(`/to/${to.name}`));
+          const publish = () => from.bus.publishConfirmed(`/to/${to.name}`, { n: 1 }, handled);
+          await eventually('the event is confirmed', async () => (await publish()).confirmed.includes(to.name));
+          assert.deepEqual((await event).value, { n: 1 });
+          const define = ({ defineService, call }: Product) =>
+            defineService(`echo-${to.name}`, { version: '1.0.0', methods: { say: call<string, string>() } });
+          const [served, called] = to === plant.a ? [define(ofA), define(ofB)] : [define(ofB), define(ofA)];
+          to.rpc.register(served, { say: (text) => `${to.name}: ${text}` });
+          await from.rpc.whenAvailable(called);
+          assert.equal(await from.rpc.client(called).say('hello'), `${to.name}: hello`);
+        }
       });
 
-      it('the new command line prints the same for old nodes', async () => {
-        assertNoLoss(compareSessions(expected, await typeCommands(today, old, createFolder())));
+      it('carry streaming calls, and share the events of a group', async () => {
+        for (const [from, to] of bothWays()) {
+          const define = ({ defineService, stream }: Product) =>
+            defineService(`count-${to.name}`, { version: '1.0.0', methods: { upTo: stream<number, number>() } });
+          const [served, called] = to === plant.a ? [define(ofA), define(ofB)] : [define(ofB), define(ofA)];
+          to.rpc.register(served, {
+            async *upTo(last) {
+              for (let number = 1; number <= last; number += 1) yield number;
+            },
+          });
+          await from.rpc.whenAvailable(called);
+          assert.deepEqual(await Array.fromAsync(from.rpc.client(called).upTo(3)), [1, 2, 3]);
+        }
+        const workers: string[] = [];
+        for (const { bus, name } of [plant.a, plant.b]) {
+          bus.subscribe('/work', () => void workers.push(name), { group: { name: 'workers', strategy: 'random' } });
+        }
+        for (const [{ bus }] of bothWays()) {
+          workers.length = 0;
+          let published = 0;
+          await eventually('both members have got an event', async () => {
+            published += 1;
+            await bus.publishConfirmed('/work', published, handled);
+            return new Set(workers).size === 2;
+          });
+          assert.equal(workers.length, published);
+        }
       });
 
-      it('the new command line prints the same for new nodes', async () => {
-        assertNoLoss(compareSessions(expected, await typeCommands(today, today, createFolder())));
+      it('carry commands and desired state of devices', async () => {
+        const lamp = await plant.connect({ clientId: 'l1' });
+        lamp.on('message', (_topic, payload) => {
+          const command: unknown = JSON.parse(payload.toString());
+          const reply = { id: readField(command, 'id'), output: readField(command, 'input') };
+          lamp.publish('lamp/l1/reply', JSON.stringify(reply));
+        });
+        await lamp.subscribeAsync('lamp/l1/command/+', { qos: 1 });
+        await lamp.publishAsync('lamp/l1/report', '{"level":1}', { qos: 1 });
+        await plant.b.devices.put('lamp/l2');
+        for (const [from, other] of bothWays()) {
+          await eventually('the lamp is online', async () => (await from.devices.get('lamp/l1')).state === 'online');
+          const input = { by: from.name };
+          assert.deepEqual((await from.bus.request('/device/lamp/l1/command/fan', input)).value, input);
+          assert.partialDeepStrictEqual(await from.devices.command('lamp/l1', 'fan', input), { output: input });
+          await from.devices.want('lamp/l2', input);
+          assert.deepEqual((await other.devices.get('lamp/l2')).wanted?.values, input);
+        }
+      });
+
+      it('run the jobs that the other node starts', async () => {
+        for (const [worker, other] of bothWays()) {
+          const job = `job-of-${worker.name}`;
+          await worker.jobs.define(job, {}, ({ input }) => `${worker.name}: ${String(input)}`);
+          await other.jobs.start(job, { id: 'one', input: 'hello' });
+          assert.equal((await other.jobs.wait(job, 'one')).result, `${worker.name}: hello`);
+        }
+      });
+
+      it('replicate streams for each other', async () => {
+        for (const [leader, other] of bothWays()) {
+          const [name, definition] = [`of-${leader.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
+          await leader.streams.define(name, definition);
+          const stream = await other.streams.define(name, definition);
+          assert.deepEqual(await stream.append('one'), { sequence: 1, repeated: false, copies: 2 });
+          for await (const delivery of stream.consumer('billing')) {
+            await delivery.done();
+            break;
+          }
+          assert.deepEqual(await readValues(leader, name), ['one']);
+          assert.equal((await (await leader.streams.open(name)).consumer('billing').info()).pending, 0);
+        }
+      });
+
+      it('store each record once that the other node appends in a batch', async () => {
+        for (const [leader, other] of bothWays()) {
+          const name = `batches-of-${leader.name}`;
+          await leader.streams.define(name, { copies: 2 });
+          const stream = await other.streams.define(name, { copies: 2 });
+          const sequences: number[] = [];
+          for (const batch of [
+            [1, 2, 3],
+            [4, 5],
+          ]) {
+            const receipts = await Promise.all(batch.map((value) => stream.append(value)));
+            sequences.push(...receipts.map(({ sequence }) => sequence));
+          }
+          assert.deepEqual(sequences, [1, 2, 3, 4, 5]);
+          assert.deepEqual(await readValues(leader, name), sequences);
+        }
+      });
+
+      it('share objects, counters and devices', async () => {
+        const keys = Array.from({ length: 24 }, (_, index) => String(index));
+        for (const [round, node] of [plant.a, plant.b].entries()) {
+          for (const key of keys) {
+            assert.equal(await node.objects.get('order', key)['pay']?.(1), round + 1);
+            assert.equal(await node.shared.counter(key).add(), round + 1);
+            assert.equal(await node.devices.put(`boiler/${key}`), round === 0 ? 'added' : 'unchanged');
+          }
+        }
+        let owners: readonly (string | undefined)[] = [];
+        // The first node begins with all slots, and a slot has no owner while it moves.
+        await eventually(
+          'each key has an owner',
+          async () => {
+            owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
+            return !owners.includes(undefined) && new Set(owners).size === 2;
+          },
+          60_000,
+        );
+        assert.deepEqual(new Set(owners), new Set(['a', 'b']));
+      });
+
+      it('share the state of rules, and the queue of a bridge', async () => {
+        for (let boiler = 0; boiler < 16; boiler += 1) {
+          await (boiler % 2 === 0 ? plant.a : plant.b).bus.publishConfirmed(`/heat/b${boiler}`, 90, handled);
+        }
+        for (const alarms of [ofA.clusterAlarms(plant.a), ofB.clusterAlarms(plant.b)]) {
+          await eventually('all alarms are raised', async () => (await alarms.list({})).alarms.length === 16);
+        }
+        await plant.b.bridges.send('cloud', '/cloud/up', 'one');
+        await eventually('the bridge delivers', () => plant.delivered.includes('one'));
+      });
+
+      it('accept records from an edge of the other version', async () => {
+        await plant.a.streams.define('halls', { sources: [{ edge: '*', stream: 'hall' }] });
+        const edge = await plant.startEdge(ofB, plant.a.address);
+        await (await edge.streams.define('hall')).append('sent');
+        await eventually('the hub has the record', async () => (await readValues(plant.b, 'halls')).includes('sent'));
       });
     });
-  });
-}
+  }
 
-/** Each line works on what the lines before it have left. A line with `!` must fail. Numbers without a unit keep their old meaning. */
+  describe('with --json', () => {
+    let expected: Session;
+
+    before(async () => {
+      expected = await typeCommands(old, old, createFolder());
+      const failed = commands.filter((line, index) => (expected[index]?.exitCode === 0) === line.startsWith('!'));
+      assert.deepEqual(failed, [], 'the old release itself must do as the list says');
+    });
+
+    it('the old command line prints the same for new nodes', async () => {
+      assert.deepEqual(compareSessions(expected, await typeCommands(old, today, createFolder())), []);
+    });
+
+    it('the new command line prints the same for old nodes', async () => {
+      assert.deepEqual(compareSessions(expected, await typeCommands(today, old, createFolder())), []);
+    });
+
+    it('the new command line prints the same for new nodes', async () => {
+      assert.deepEqual(compareSessions(expected, await typeCommands(today, today, createFolder())), []);
+    });
+  });
+});
+
+/** Each line works on what the lines before it have left. A line with `!` must fail. */
 const commands = `
 members
 services
@@ -280,7 +323,7 @@ async function typeCommands(commandLine: Product, nodes: Product, folder: string
         .split('\n')
         .filter((text) => /^[[{"\d]/.test(text))
         .map((text) => text.replaceAll(`"${nodes.packageVersion}"`, '"the version of the nodes"'))
-        // Built-in services come in the order of their start. They have a record of their own.
+        // Built-in services come in the order of their start.
         .filter((text) => line !== 'services' || !text.includes('"scalebus.'));
       session.push({
         exitCode,

@@ -1,22 +1,23 @@
-/** The entries of the package in one version. The tests of this folder use nothing else of it. */
+/** The entries of the package in one version. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.ts';
+import { buildRelease, todayFolder } from './previous-release.ts';
 import { type CommandResult, runCommand } from './run-command.ts';
 
-/** What a program imports from `scalebus`, and the command line. An old release has only the older names of it. */
+/** What a program imports from `scalebus`, and the command line. A release lacks the names that came after it. */
 export type Product = typeof Scalebus & { readonly run: (...args: readonly string[]) => Promise<CommandResult> };
 
 /** Discards what nodes log. */
 export const quiet: Scalebus.Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Loads the sources of a checkout. */
-export function loadSources(folder: string): Promise<Product> {
-  return load(join(folder, 'src/index.ts'), join(folder, 'src/cli/main.ts'));
+/** Loads the sources of this checkout. */
+export function loadToday(): Promise<Product> {
+  return load(join(todayFolder, 'src/index.ts'), join(todayFolder, 'src/cli/main.ts'));
 }
 
-/** Loads a built package. */
-export function loadPackage(folder: string): Promise<Product> {
+/** Loads a built package, by default that of the previous release. */
+export function loadRelease(folder: string = buildRelease()): Promise<Product> {
   return load(join(folder, 'dist/index.js'), join(folder, 'dist/cli/main.js'));
 }
 

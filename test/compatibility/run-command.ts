@@ -35,7 +35,7 @@ export async function runCommand(main: string, args: readonly string[]): Promise
   try {
     // A new address makes the entry run again. The modules that it imports are loaded only once.
     runs += 1;
-    // Since 98126cf8, the entry of a package only requires a CommonJS file, which must run again too.
+    // The entry of a release only requires a CommonJS file, which must run again too.
     Reflect.deleteProperty(createRequire(import.meta.url).cache, realpathSync(main).replace(/\.js$/, '.cjs'));
     await import(`${pathToFileURL(main).href}?run=${runs}`);
     return { exitCode: Number(process.exitCode ?? 0), ...printed };

@@ -1,4 +1,4 @@
-/** Devices report without a pause while three nodes of 98126cf8 with `copies: 3` are upgraded in turn. Unlike the reference installation, this skips a release. */
+/** Devices report without a pause while three nodes of the previous release with `copies: 3` are upgraded in turn. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,17 +6,16 @@ import { join } from 'node:path';
 import { eventually } from '../integration/process-fixture.ts';
 import { Meter } from '../reference/meter.ts';
 import { findMissing, findReports } from '../reference/reports-checker.ts';
-import { todayFolder } from './history.ts';
-import { buildRelease, needRelease } from './old-release.ts';
+import { needRelease, previousRelease } from './previous-release.ts';
 import { drawVoterPort, Plant, readValues } from './plant.ts';
-import { loadPackage, loadSources } from './product.ts';
+import { loadRelease, loadToday } from './product.ts';
 
 const from = '/device/meter/{id}/message/property/report';
 const devices = ['m1', 'm2', 'm3', 'm4', 'm5', 'm6'];
 /** Acknowledged reports of each device before the first step, and after each one. */
 const stepReports = 10;
 
-describe('a cluster of 98126cf8 with replication', function underLoad() {
+describe(`a cluster of ${previousRelease.version} with replication`, function underLoad() {
   this.timeout(600_000);
   const meters = new Map<string, Meter>();
   let folder: string | undefined;
@@ -29,8 +28,8 @@ describe('a cluster of 98126cf8 with replication', function underLoad() {
   });
 
   it('upgrades node by node under load, and its stream, rule, bridge and history have every acknowledged report', async function upgrade() {
-    needRelease(this, '98126cf8');
-    const [old, today] = [await loadPackage(buildRelease('98126cf8')), await loadSources(todayFolder)];
+    needRelease(this);
+    const [old, today] = [await loadRelease(), await loadToday()];
     const port = drawVoterPort();
     const ports = [0, 1, 2].map((at) => port - 10_000 + at);
     folder = mkdtempSync(join(tmpdir(), 'scalebus-load-'));

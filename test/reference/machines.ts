@@ -3,8 +3,7 @@ import { randomInt } from 'node:crypto';
 import { mkdirSync, readFileSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { quote } from '../../scripts/gates/run-command.ts';
-import { previousRelease } from '../compatibility/history.ts';
-import { buildRelease } from '../compatibility/old-release.ts';
+import { buildRelease } from '../compatibility/previous-release.ts';
 import { readNamedBlock } from '../docs/snippets.ts';
 import { type Program, rootFolder } from '../integration/process-fixture.ts';
 import { packInto, UserFolder } from '../package/user-folder.ts';
@@ -109,7 +108,7 @@ export class Machines {
   }
 
   #open(lines: string, name: MachineName, version: Version): Program {
-    const installed = version === 'current' ? 'package' : buildRelease(previousRelease);
+    const installed = version === 'current' ? 'package' : buildRelease();
     const command = `${quote(process.execPath)} ${quote(join(installed, 'dist/cli/main.js'))}`;
     const env = { ...this.env, SCALEBUS_TLS_CERT: `${name}.pem`, SCALEBUS_TLS_KEY: `${name}.key` };
     const variables = Object.entries(env).map(([key, value]) => `${key}=${quote(value)}`);

@@ -4,8 +4,7 @@ import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageVersion } from '../../src/base/version.ts';
-import { previousRelease } from '../compatibility/history.ts';
-import { needRelease } from '../compatibility/old-release.ts';
+import { needRelease } from '../compatibility/previous-release.ts';
 import { skipBecause, skipWithout } from '../servers/needs.ts';
 import { checkNoFindings, expireCertificate, fillDisks } from './health-steps.ts';
 import { firstNodes, Installation } from './installation.ts';
@@ -67,7 +66,7 @@ function since(earlier: readonly Report[]): readonly Report[] {
 
 describe('the reference installation, under load', function production() {
   before(function findRelease() {
-    needRelease(this, previousRelease);
+    needRelease(this);
   });
   useInstallation(this);
 

@@ -60,7 +60,15 @@ describe('the gates', () => {
   it('of CI begin with the checks that start no node, and then test the product itself', () => {
     const stages = listCiStages([]);
     assert.equal(stages[0]?.isPrecondition, true);
-    assert.deepEqual(namesOf(stages.slice(0, 1)), ['format', 'types', 'lint', 'docs', 'unused', 'build']);
+    assert.deepEqual(namesOf(stages.slice(0, 1)), [
+      'format',
+      'types',
+      'lint',
+      'docs',
+      'unused',
+      'build',
+      'previous-release',
+    ]);
     const later = namesOf(stages.slice(1));
     for (const name of ['compatibility/mixed-cluster', 'processes/access/ways-in', 'processes/link/link-interop']) {
       assert.ok(later.includes(name), name);
@@ -81,7 +89,7 @@ describe('the gates', () => {
       ],
     );
     const packageTests = listFilesRun(stages, 'package');
-    assert.equal(packageTests.filter((path) => filesOfSet('package').includes(path)).length, 4);
+    assert.equal(packageTests.filter((path) => filesOfSet('package').includes(path)).length, 3);
   });
 
   it('of CI test one bridge and one external registry for a change to code that the connectors depend on', () => {
@@ -100,13 +108,8 @@ describe('the gates', () => {
     ]);
   });
 
-  it('of CI build only the previous release', () => {
-    const gates = listCiStages([])
-      .flatMap((stage) => stage.gates)
-      .filter(({ name }) => name.startsWith('compatibility'));
-    assert.ok(gates.every(({ command }) => command.startsWith('SCALEBUS_RELEASES=previous ')));
-    const has = (name: string): boolean => gates.some((gate) => gate.name === `compatibility/${name}`);
-    assert.deepEqual(['data-folders', 'offers', 'jobs', 'zones'].map(has), [true, true, false, false]);
+  it('of CI run every test of compatibility', () => {
+    assert.deepEqual(listFilesRun(listCiStages([]), 'compatibility').toSorted(), filesOfSet('compatibility'));
   });
 
   it('install only the servers that they need', () => {

@@ -17,7 +17,7 @@ describe('the test sets', () => {
       ['test/features/rules/window.test.ts', 'fast'],
       ['test/features/rules/window.slow.test.ts', 'processes'],
       ['test/compatibility/names.test.ts', 'compatibility'],
-      ['test/compatibility/one-cluster.slow.test.ts', 'compatibility'],
+      ['test/compatibility/mixed-cluster.slow.test.ts', 'compatibility'],
       ['test/docs/links.test.ts', 'docs'],
       ['test/tidy.test.ts', 'docs'],
       ['test/faults/plan.test.ts', 'fast'],
