@@ -1,23 +1,21 @@
 /**
  * Writes the package's JavaScript into a folder: one file for each entry and what they share, with dependencies left outside.
- * 250 small files cost a process 100 ms and more before its first line runs; see decision 0008.
+ * Many small files would slow the start of each process; see decision 0008.
  * The code is CommonJS, and the entries for `import` pass on its names; see decision 0065.
- * Each file has a source map, which leads to the folder `src` of the package.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { join, posix, resolve } from 'node:path';
+import { dirname, join, posix, relative, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { build, type BuildOptions, type Plugin } from 'esbuild';
+import { build, type BuildOptions, type OutputFile, type Plugin } from 'esbuild';
 import { buildPage } from './build-page.ts';
 import { buildSchemas } from './described-fields.ts';
 import { cutPrefix, planCoreChunks } from './package/core-chunks.ts';
 import { findModuleOnly, isModuleOnly, readLicences, takeOwnParts } from './package/dependencies.ts';
 import { nameChunks } from './package/name-chunks.ts';
 import { nestjsEntries } from './package/nestjs-entries.ts';
-import { type Output, readOutputs, writeWithMap } from './package/source-maps.ts';
-import { addedLines, createLoader, toCommonJs } from './package/to-commonjs.ts';
+import { createLoader, toCommonJs } from './package/to-commonjs.ts';
 
 const checkout = resolve(import.meta.dirname, '..');
 const [folder = 'dist'] = process.argv.slice(2);
@@ -61,15 +59,13 @@ const builtCommit: Plugin = {
     })),
 };
 
-/** esbuild writes nothing itself. Its paths, also those in the source maps, are those of the package. */
+/** esbuild writes nothing itself. Its paths are those of the package. */
 const common = {
   absWorkingDir: checkout,
   outbase: 'src',
   outdir: 'dist',
   write: false,
   bundle: true,
-  sourcemap: 'external',
-  sourcesContent: false,
   logLevel: 'warning',
 } satisfies BuildOptions;
 
@@ -87,7 +83,7 @@ const options = {
   target: 'node26',
   metafile: true,
 } satisfies BuildOptions;
-const draft = await build({ ...options, sourcemap: false });
+const draft = await build(options);
 const core = planCoreChunks(draft.metafile, checkout);
 const { metafile, outputFiles } = await build({
   ...options,
@@ -97,7 +93,7 @@ const { metafile, outputFiles } = await build({
   logOverride: { 'ignored-bare-import': 'silent' },
 });
 
-const outputs = readOutputs(outputFiles, checkout).filter(({ path }) => !path.includes(cutPrefix));
+const outputs = outputFiles.map(toOutput).filter(({ path }) => !path.includes(cutPrefix));
 const buildHash = outputs
   .reduce((hash, { code }) => hash.update(code), createHash('sha256'))
   .digest('hex')
@@ -107,6 +103,26 @@ for (const output of outputs) writeCommonJs(output);
 writeFileSync(join(outdir, 'chunks/loader.cjs'), createLoader(buildHash));
 writeFileSync(join(outdir, 'chunks', pageFile), packPage(await buildPage()));
 writeFileSync(join(outdir, 'chunks/LICENSES.txt'), toAscii(readLicences()));
+
+/** A file of JavaScript. Its path begins with `dist/`. */
+interface Output {
+  readonly path: string;
+  readonly code: string;
+}
+
+function toOutput({ path, text }: OutputFile): Output {
+  // The comment that names a source must not show where node_modules is on this machine.
+  const code = text.replaceAll(/^\/\/ \S*(?=node_modules\/)/gm, '// ');
+  return { path: relative(checkout, path).replaceAll('\\', '/'), code };
+}
+
+/** Writes a file into the folder that becomes `dist`, and returns its path. */
+function write({ path, code }: Output): string {
+  const file = join(outdir, posix.relative('dist', path));
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, code);
+  return file;
+}
 
 function writeCommonJs(output: Output): void {
   const { entryPoint = '' } = metafile.outputs[output.path] ?? {};
@@ -122,9 +138,7 @@ function writeCommonJs(output: Output): void {
   });
   const isLibrary = libraries.includes(entryPoint);
   const end = isLibrary ? 'Object.defineProperty(module.exports, "__esModule", { value: true });\n' : '';
-  // In a source map, each semicolon ends a line.
-  const map = { ...output.map, mappings: ';'.repeat(addedLines) + output.map.mappings };
-  const file = writeWithMap({ path: rename(output.path), code: toAscii(rename(code)) + end, map }, checkout, outdir);
+  const file = write({ path: rename(output.path), code: toAscii(rename(code)) + end });
   const moduleFile = file.replace(/\.cjs$/, '.js');
   if (entryPoint === program) {
     // An import would scan the whole file for the names of its exports.
@@ -176,7 +190,5 @@ for (const format of ['esm', 'cjs'] as const) {
     platform: 'node',
     target: 'node26',
   });
-  for (const output of readOutputs([...nestjs.outputFiles, ...browser.outputFiles, ...client.outputFiles], checkout)) {
-    writeWithMap(output, checkout, outdir);
-  }
+  for (const file of [...nestjs.outputFiles, ...browser.outputFiles, ...client.outputFiles]) write(toOutput(file));
 }

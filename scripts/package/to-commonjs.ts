@@ -1,7 +1,6 @@
 /**
  * Turns the chunks that esbuild wrote into CommonJS. esbuild splits only ES modules, and its own conversion of a file reads each
  * imported name through a getter at each use. Here an import becomes a constant. See decision 0065.
- * Every statement stays in its line, so the source map that esbuild wrote holds for the result.
  */
 import assert from 'node:assert/strict';
 import ts from 'typescript';
@@ -53,9 +52,6 @@ exports.requireInstead = (name) => (error) => {
 };
 `;
 
-/** The number of lines that `toCommonJs` puts before the code. */
-export const addedLines = 2;
-
 /** Node.js passes these to each CommonJS file. */
 const reservedNames = new Set(['module', 'exports', 'require', '__filename', '__dirname', '$loader']);
 
@@ -72,7 +68,7 @@ export function toCommonJs(code: string, conversion: Conversion): { code: string
   for (const node of source.statements) {
     for (const name of declaredNames(node)) assert.ok(!reservedNames.has(name), `${conversion.file} declares ${name}`);
     if (ts.isImportDeclaration(node)) {
-      edits.push({ node, text: importToRequire(node, conversion, node.getText(source).includes('\n')) });
+      edits.push({ node, text: importToRequire(node, conversion) });
     } else if (ts.isExportDeclaration(node)) {
       assert.equal(node, source.statements.at(-1), `${conversion.file} has code after its exports`);
       for (const [name, local] of readExports(node)) exported.set(name, local);
@@ -154,11 +150,7 @@ function importAll(names: readonly string[]): string {
   return loads.length === 0 ? 'Promise.resolve()' : `Promise.all([${loads.join(', ')}])`;
 }
 
-function importToRequire(
-  { importClause, moduleSpecifier }: ts.ImportDeclaration,
-  conversion: Conversion,
-  hasLines: boolean,
-): string {
+function importToRequire({ importClause, moduleSpecifier }: ts.ImportDeclaration, conversion: Conversion): string {
   assert.ok(ts.isStringLiteral(moduleSpecifier));
   const path = moduleSpecifier.text;
   const isKept = conversion.isModuleOnly(path);
@@ -177,8 +169,7 @@ function importToRequire(
       );
       return propertyName === undefined ? local.text : `${propertyName.text}: ${local.text}`;
     });
-    const list = hasLines ? `\n  ${fields.join(',\n  ')}\n` : ` ${fields.join(', ')} `;
-    lines.push(`const {${list}} = ${loaded};`);
+    lines.push(`const { ${fields.join(', ')} } = ${loaded};`);
   }
   return lines.join(' ');
 }
@@ -192,8 +183,7 @@ function applyEdits(source: ts.SourceFile, edits: readonly Edit[]): string {
   let result = '';
   let done = 0;
   for (const { node, text } of edits.toSorted((a, b) => a.node.end - b.node.end)) {
-    const missingLines = node.getText(source).split('\n').length - text.split('\n').length;
-    result += source.text.slice(done, node.getStart(source)) + text + '\n'.repeat(missingLines);
+    result += source.text.slice(done, node.getStart(source)) + text;
     done = node.end;
   }
   return result + source.text.slice(done);

@@ -80,7 +80,6 @@ export const permits: readonly Permit[] = [
   { name: /^coap-packet$/, files: /^features\/devices\/network\/coap\// },
   { name: /^cborg$/, files: /^features\/devices\/formats\/cbor\.ts$/ },
   { name: /^serialport$/, files: /^io\/transport\/serial-lines\.ts$/, dynamic: true },
-  // Simulated MQTT clients do not share their packet code with the broker.
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
   { name: /^(jose|openid-client)$/, files: /^console\/access\/oidc-provider\.ts$/ },
   { name: /^(mysql2(\/promise)?|pg)$/, files: /^(io|features\/bridges\/connectors)\/sql\//, dynamic: true },

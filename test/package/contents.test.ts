@@ -1,11 +1,14 @@
 /** What the tarball has. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { join } from 'node:path';
 import { findCommit } from '../../scripts/package/find-commit.ts';
 import { rootFolder } from '../integration/process-fixture.ts';
 import { findBrokenLinks } from '../docs/links.ts';
 import { installedFolder, installTimeoutMs, packInto, type UserFolder } from './user-folder.ts';
+
+/** These are only in the repository, as the index of the manual says. */
+const maintainerPages = /(?:^|: )(?:docs\/(?:decisions\/|internals\/|architecture\.md|style\.md)|CONTRIBUTING\.md)/;
 
 describe('the tarball', function tarball() {
   this.timeout(installTimeoutMs);
@@ -33,21 +36,6 @@ describe('the tarball', function tarball() {
     assert.ok(chunks.includes('dist/chunks/page.cjs'));
     assert.deepEqual(
       chunks.filter((path) => /\P{ASCII}/u.test(read(path))),
-      [],
-    );
-  });
-
-  it('has a source map for all compiled code, and each source that a map names', () => {
-    const compiled = files.filter((path) => /^dist\/.*\.c?js$/.test(path) && /^\/\/ src\//m.test(read(path)));
-    assert.ok(compiled.includes('dist/clients/browser/index.js'));
-    const sources = compiled.flatMap((path) => {
-      assert.ok(read(path).endsWith(`\n//# sourceMappingURL=${posix.basename(path)}.map\n`), path);
-      const map = JSON.parse(read(`${path}.map`)) as { readonly sources: readonly string[] };
-      return map.sources.map((source) => posix.join(path, '..', source));
-    });
-    assert.ok(sources.includes('src/node/create-node.ts'));
-    assert.deepEqual(
-      sources.filter((path) => !files.includes(path)),
       [],
     );
   });
@@ -106,9 +94,9 @@ await node.stop();`,
     );
   });
 
-  it('omits the decision records, which only maintainers read', () => {
+  it('omits the source, and the pages that only maintainers read', () => {
     assert.deepEqual(
-      files.filter((path) => path.startsWith('docs/decisions')),
+      files.filter((path) => path.startsWith('src/') || maintainerPages.test(path)),
       [],
     );
   });
@@ -129,10 +117,13 @@ await node.stop();`,
     assert.deepEqual([...parts].toSorted(), licensed.toSorted());
   });
 
-  it('has every file and heading that its documents link to', () => {
+  it('has every file and heading for users that its documents link to', () => {
     const documents = files.filter((path) => path.endsWith('.md'));
     assert.ok(documents.includes('README.md') && documents.includes('docs/guide/rules.md'));
-    assert.deepEqual(findBrokenLinks(installed, documents), []);
+    assert.deepEqual(
+      findBrokenLinks(installed, documents).filter((link) => !maintainerPages.test(link)),
+      [],
+    );
   });
 
   it('resolves each name that its chunks require, also in the packages that the user has installed', async () => {

@@ -24,8 +24,6 @@ interface Frame {
   readonly path: string;
   /** The lines of the file, up to that of the frame. */
   readonly lines: readonly string[];
-  /** The name at the column of the frame. That is the function which it calls. */
-  readonly callee: string;
 }
 
 describe('the stack trace of a handler that throws', function stacks() {
@@ -36,9 +34,9 @@ describe('the stack trace of a handler that throws', function stacks() {
     folder = await installedFolder();
   });
 
-  async function readFrames(load: string, flags: string): Promise<Frame[]> {
+  async function readFrames(load: string): Promise<Frame[]> {
     folder.write('throws.cjs', program(load));
-    const stack = await folder.type(`node ${flags} throws.cjs 2>&1`);
+    const stack = await folder.type('node throws.cjs 2>&1');
     assert.match(stack, /service=shop {2}method=order.*\s+Error: sold out\s+at .*order .*throws\.cjs:\d+/);
     const installed = realpathSync(join(folder.path, 'node_modules/scalebus'));
     const frames = Array.from(
@@ -50,7 +48,7 @@ describe('the stack trace of a handler that throws', function stacks() {
           lines.at(-1) ?? '',
         );
         assert.ok(word !== null && word[0].length >= Number(column), `no call at ${path}:${line}:${column}`);
-        return { path, lines, callee: word[1] ?? '' };
+        return { path, lines };
       },
     );
     assert.ok(frames.length >= 3, stack);
@@ -61,22 +59,15 @@ describe('the stack trace of a handler that throws', function stacks() {
     ['import', "await import('scalebus')"],
     ['require', "require('scalebus')"],
   ] as const) {
-    it(`points to formatted JavaScript after ${format}, and with source maps to the same calls in TypeScript`, async () => {
-      const plain = await readFrames(load, '');
-      for (const frame of plain) {
-        assert.match(frame.path, /^dist\/chunks\/[a-z][a-z\d.-]+\.cjs$/);
-        assert.match(frame.lines.at(-1) ?? '', /^ {2,}\S.{0,200}$/);
+    it(`points to formatted JavaScript after ${format}, below the name of its source file`, async () => {
+      for (const { path, lines } of await readFrames(load)) {
+        assert.match(path, /^dist\/chunks\/[a-z][a-z\d.-]+\.cjs$/);
+        assert.match(lines.at(-1) ?? '', /^ {2,}\S.{0,200}$/);
+        assert.ok(
+          lines.some((line) => line.startsWith('// src/')),
+          path,
+        );
       }
-      const mapped = await readFrames(load, '--enable-source-maps');
-      assert.deepEqual(
-        mapped.map(({ path }) => `// ${path}`),
-        plain.map(({ lines }) => lines.findLast((line) => line.startsWith('// src/'))),
-      );
-      assert.deepEqual(
-        mapped.map(({ callee }) => callee),
-        plain.map(({ callee }) => callee),
-      );
-      for (const { path, lines } of mapped) assert.match(lines.join('\n'), /\/\*\* /, path);
     });
   }
 });

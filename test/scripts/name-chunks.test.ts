@@ -13,7 +13,6 @@ describe('the names of chunks', () => {
   const rename = nameChunks(
     {
       'dist/index.cjs': outputOf({}, 'src/index.ts'),
-      'dist/chunks/run-AAAAAAAA.cjs.map': outputOf({}),
       'dist/chunks/run-AAAAAAAA.cjs': outputOf(
         { 'src/a.ts': 9, 'src/features/rules/run.ts': 1 },
         'src/features/rules/run.ts',
