@@ -1,5 +1,5 @@
 import { createNode } from 'scalebus';
-import { order } from './contracts.mjs';
+import { order } from './contracts.mts';
 
 const node = createNode({ name: 'billing' });
 await node.start();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { exploreFaults } from 'scalebus/testing';
-import { startCharging } from './charging.mjs';
+import { startCharging } from './charging.mts';
 
 await test('each order is charged once', async () => {
   await exploreFaults((world) => {

@@ -1,5 +1,5 @@
 import { ClusterError, createNode } from 'scalebus';
-import { orderPlaced, stock } from './contracts.mjs';
+import { orderPlaced, stock } from './contracts.mts';
 
 const [id = '1', item = 'tea', count = '1'] = process.argv.slice(2);
 const wanted = { item, count: Number(count) };

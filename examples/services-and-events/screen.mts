@@ -1,5 +1,5 @@
 import { createNode } from 'scalebus';
-import { orderPlaced } from './contracts.mjs';
+import { orderPlaced } from './contracts.mts';
 
 const node = createNode({ name: 'screen' });
 await node.start();

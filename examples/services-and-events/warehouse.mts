@@ -1,5 +1,5 @@
 import { ClusterError, createNode } from 'scalebus';
-import { stock } from './contracts.mjs';
+import { stock } from './contracts.mts';
 
 const node = createNode({ name: 'warehouse' });
 await node.start();

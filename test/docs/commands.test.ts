@@ -222,6 +222,7 @@ function split(line: string): string[][] {
 
 async function faultOf(words: readonly string[]): Promise<string | undefined> {
   const [first = '', ...rest] = words;
+  if (first === 'node' && rest.some((word) => /\.m?ts$/.test(word))) return faultOfNode(rest);
   if (foreign.has(first)) return undefined;
   if (first === 'scalebus') return faultOfScalebus(rest);
   if (first === 'npx' && rest[0] === 'scalebus') return rest.length === 1 ? undefined : faultOfScalebus(rest.slice(1));
@@ -229,13 +230,17 @@ async function faultOf(words: readonly string[]): Promise<string | undefined> {
   return first === 'npm' ? faultOfNpm(rest) : `${first} is not known`;
 }
 
-/** Our own command, a tool of others, or `tsx` with a file of the checkout or one that the document tells to write. */
+/** Our own command, or a tool of others. */
 async function faultOfNpx([program, ...rest]: readonly string[]): Promise<string | undefined> {
-  const file = rest.find((word) => word !== '--test') ?? '';
   if (program === 'scalebus') return rest.length === 0 ? undefined : faultOfScalebus(rest);
-  if (program === 'esbuild' || program === 'mocha') return undefined;
+  return program === 'esbuild' || program === 'mocha' ? undefined : `${program} is not known`;
+}
+
+/** Node.js runs a file of the checkout, or one that a document tells to write. */
+function faultOfNode(words: readonly string[]): string | undefined {
+  const file = words.find((word) => !word.startsWith('-')) ?? '';
   const isTold = documents.some((document) => readFileSync(document, 'utf8').includes(`\`${file}\``));
-  return program === 'tsx' && (existsSync(file) || isTold) ? undefined : `${file} is no file`;
+  return existsSync(file) || isTold ? undefined : `${file} is no file`;
 }
 
 function faultOfNpm([verb = '', ...rest]: readonly string[]): string | undefined {

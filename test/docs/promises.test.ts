@@ -48,7 +48,7 @@ describe('the flags and variables of the guides', () => {
     const page = 'docs/tutorials/services-and-events.md';
     const [, others = ''] = /^npm install "git\+file:\S+" (.*)$/.exec(readNamedBlock(page, 'install')) ?? [];
     const imports = readFileSync(page, 'utf8').match(/(?<= from ')(?!node:)\w[^'/]*/g) ?? [];
-    assert.deepEqual(new Set([...imports, 'tsx']), new Set(['scalebus', ...others.split(' ')]));
+    assert.deepEqual(new Set(imports), new Set(['scalebus', ...others.split(' ')]));
   });
 
   it('name the counters of a bridge as its command prints them', () => {

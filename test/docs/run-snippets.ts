@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { transform } from 'esbuild';
 import { drawLabel, type Program } from '../integration/process-fixture.ts';
 import type { UserFolder } from '../package/user-folder.ts';
 import { joinTimeoutMs } from '../patient-join.ts';
@@ -38,9 +37,8 @@ export async function runExample({ snippets, outputs }: Example, folder: UserFol
   await folder.isolate();
   for (const [index, snippet] of snippets.entries()) {
     const own = withPorts(withLabel(withPatientJoin(snippet.code, index), label), tens);
-    const { code } = await transform(own, { loader: 'ts' });
-    folder.write(`snippet-${index}.mjs`, code);
-    const program = folder.start(`node snippet-${index}.mjs`);
+    folder.write(`snippet-${index}.mts`, own);
+    const program = folder.start(`node snippet-${index}.mts`);
     running.push(program);
     if (index < snippets.length - 1) await program.until(/\n/, 0, startTimeoutMs);
   }

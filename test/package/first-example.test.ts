@@ -58,9 +58,9 @@ describe('the first steps of the README, in an empty directory', function exampl
 
     await folder.isolate();
     // npm's warnings about the settings of this machine are not output of the programs.
-    const server = folder.start('cd app && npx --loglevel=error tsx server.mts');
+    const server = folder.start('cd app && exec node server.mts');
     await server.until(/serving/, 0, waitMs);
-    const client = folder.start('cd app && npx --loglevel=error tsx client.mts');
+    const client = folder.start('cd app && exec node client.mts');
     assert.equal(await client.exit(waitMs), 0, client.errors);
     assert.equal(client.out, `${block('client.out')}\n`);
     assert.equal(server.errors + client.errors, '');

@@ -14,7 +14,7 @@ describe('the package alongside other libraries', function libraries() {
     const first = new UserFolder();
     folder = new UserFolder();
     try {
-      await first.type(`npm install ${await packInto(first)} tsx prom-client@15 nodemailer@6.9.0`);
+      await first.type(`npm install ${await packInto(first)} prom-client@15 nodemailer@6.9.0`);
       cpSync(first.path, folder.path, { recursive: true, verbatimSymlinks: true });
     } finally {
       first.remove();
@@ -40,7 +40,7 @@ node.parts.metrics.histogram('scalebus_test_seconds', 'A module can make one.').
 console.log(await register.metrics(), 'own:', node.metricsText().length);
 await node.stop();`,
     );
-    const printed = await folder.type('node --import tsx metrics.mts 2>&1');
+    const printed = await folder.type('node metrics.mts 2>&1');
     for (const kind of ['counter', 'gauge', 'histogram']) {
       assert.match(printed, new RegExp(`TYPE scalebus_\\w+ ${kind}`));
     }

@@ -33,8 +33,7 @@ describe('the tutorial "Services and events"', function tutorial() {
   });
   after(() => folder.stop());
 
-  /** The command `tsx` kills a program that is slow to take a signal, so the test uses only its loader. */
-  const commandOf = (step: string): string => readNamedBlock(page, step).replace('npx tsx', 'exec node --import tsx');
+  const commandOf = (step: string): string => readNamedBlock(page, step).replace(/^node /m, 'exec node ');
 
   async function start(step: string): Promise<Program> {
     const program = folder.start(commandOf(step));

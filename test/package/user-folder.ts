@@ -72,7 +72,7 @@ export class UserFolder {
 export const installTimeoutMs = 480_000;
 
 /** What the examples of the documents need beside the package, in the versions that this project tests with. */
-const companions = ['tsx', 'mqtt', 'zod', 'esbuild', 'typescript', '@types/node'];
+const companions = ['mqtt', 'zod', 'esbuild', 'typescript', '@types/node'];
 let packed: Promise<string> | undefined;
 let installed: Promise<UserFolder> | undefined;
 

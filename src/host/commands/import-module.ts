@@ -9,11 +9,7 @@ export async function importModule(file: string, version?: string): Promise<obje
     const exported: object = await import(pathToFileURL(resolve(file)).href + query);
     return exported;
   } catch (cause) {
-    const isTypeScript = cause instanceof Error && 'code' in cause && cause.code === 'ERR_UNKNOWN_FILE_EXTENSION';
-    const remedy = isTypeScript
-      ? '; compile it to JavaScript, or start scalebus with a Node.js that reads TypeScript'
-      : '';
-    throw moduleError(file, `${cause instanceof Error ? cause.message : String(cause)}${remedy}`, cause);
+    throw moduleError(file, cause instanceof Error ? cause.message : String(cause), cause);
   }
 }
 
