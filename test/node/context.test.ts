@@ -7,7 +7,6 @@ import { withoutSystemHeaders } from '../../src/cluster/access/system-names.ts';
 import { metaHeader } from '../../src/cluster/rpc/context-meta.ts';
 import { sleep } from '../../src/base/time/waiting.ts';
 import { hostOf } from '../../src/host/host-of.ts';
-import { objectHeadersCapability } from '../../src/host/member-traits.ts';
 import {
   type BusEvent,
   cacheCalls,
@@ -345,14 +344,6 @@ describe('the context', () => {
     await cluster.settle(one.objects.define(cart));
     await cluster.until(() => seen.length === 4, 60_000);
     assert.deepEqual(seen, ['first of acme', 'second of nobody', 'first of acme', 'second of nobody']);
-  });
-
-  it('sends an object no headers while a node of an earlier release is a member', async () => {
-    await start();
-    const type = await cluster.settle(one.objects.define('cart', { state: 0, methods: { run: () => tenantOf(one) } }));
-    const capabilities: unknown = two.parts.links().findLink('one')?.peer.capabilities;
-    assert.ok(capabilities instanceof Set && capabilities.delete(objectHeadersCapability));
-    assert.equal(await cluster.settle(two.context.run(acme, two.objects.get(type, 'k').run)), 'nobody');
   });
 
   it('keeps meta across the attempts of a job, and for a delayed publish', async () => {

@@ -128,7 +128,7 @@ export class LogGenerations {
   }
 }
 
-/** The generations of a log that stores none, such as one of an earlier release. */
+/** The generations of a log that stores none. */
 export function singleGeneration(log: string): readonly LogGeneration[] {
   return [{ id: log, first: 1 }];
 }
