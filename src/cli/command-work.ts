@@ -148,13 +148,8 @@ function withGuest(runtime: NodeCommandRuntime, guest: GuestNode): object {
     pause,
     nodesOf,
     require: locate,
-    call: async (wire: Wire, input: unknown, options?: CommandCallOptions) => {
-      const { service, name } = wire;
-      const defaultTarget = await locate(service);
-      // Some inputs are understood only by certain nodes. For all other inputs, `capable` is undefined.
-      const capable = await wire.findSupportingNodes?.(input, () => guest.instances(service.name));
-      const node = capable?.find((one) => one === defaultTarget.node) ?? capable?.[0];
-      const target = node === undefined ? defaultTarget : { node };
+    call: async ({ service, name }: Wire, input: unknown, options?: CommandCallOptions) => {
+      const target = await locate(service);
       return guest.invoke(service.name, name, input, { timeoutMs: runtime.timeoutMs, ...target, ...options });
     },
     async *follow({ service, name }: Wire, input: unknown) {

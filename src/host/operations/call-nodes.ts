@@ -33,11 +33,7 @@ export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
   });
 }
 
-/**
- * Calls a method. For an input that older nodes do not understand, `findSupportingNodes` lists the nodes that do, and
- * the first of them is called unless `options` names a node. The response is not validated, because members are trusted
- * to follow the method's types.
- */
+/** Calls a method. The response is not validated, because members are trusted to follow the method's types. */
 export function callWire<W extends Wire>(
   rpc: RpcApi,
   wire: W,
@@ -46,10 +42,7 @@ export function callWire<W extends Wire>(
 ): Promise<WireOutput<W>>;
 export async function callWire(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeOptions): Promise<unknown> {
   requireService(rpc, wire.service);
-  const { name } = wire.service;
-  const [node] =
-    (wire.findSupportingNodes && (await wire.findSupportingNodes(input, async () => rpc.instances(name)))) ?? [];
-  return rpc.invoke(name, wire.name, input, node === undefined ? options : { ...options, node: options.node ?? node });
+  return rpc.invoke(wire.service.name, wire.name, input, options);
 }
 
 /** Calls a stream method. */

@@ -1,4 +1,3 @@
-import type { ServiceInstance } from '../../cluster/rpc/api.ts';
 import {
   type AnyMethod,
   type MethodInput,
@@ -37,14 +36,6 @@ export interface Wire<
   readonly service: BuiltInService<ServiceName>;
   readonly name: Name;
   readonly method: Method;
-  /**
-   * For an input that only some nodes understand, returns the nodes among `instances` that do, and rejects if there are
-   * none. Resolves with `undefined` for any other input.
-   */
-  findSupportingNodes?(
-    input: unknown,
-    instances: () => Promise<readonly ServiceInstance[]>,
-  ): Promise<readonly string[] | undefined>;
 }
 
 /** The input type of a method. */
