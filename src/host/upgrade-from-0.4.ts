@@ -41,3 +41,27 @@ export const verdictFor040 = { knowsPlaceholders: true } as const;
 
 /** Part of the condition of a node. Without it, a drain of 0.4.0 checks the node's partitions in its place. */
 export const conditionFor040 = { checksPartitions: true } as const;
+
+interface DeviceNames {
+  readonly devices?: readonly string[] | undefined;
+}
+
+/** Reads a device filter from a peer. With `wanted`, 0.4.0 sends `devices: []`, and the real list in `withWanted`. */
+export function deviceFilterFrom040<Filter extends DeviceNames>(
+  filter: Filter & { readonly withWanted?: DeviceNames },
+): Filter {
+  return filter.withWanted === undefined ? filter : { ...filter, devices: filter.withWanted.devices };
+}
+
+/**
+ * Reads the change of a device's entry from a peer. 0.4.0 sends each secret of a tenant's device in its stored form,
+ * `\0name: unsealed:value`, and adds an empty one under the plain name.
+ */
+export function deviceChangeFrom040<Change extends { readonly secrets?: Readonly<Record<string, string>> }>(
+  change: Change,
+): Change {
+  const marked = Object.entries(change.secrets ?? {}).filter(([name]) => name.startsWith('\0'));
+  if (marked.length === 0) return change;
+  const secrets = marked.map(([name, value]) => [name.slice(1), value.slice('unsealed:'.length)] as const);
+  return { ...change, secrets: Object.fromEntries(secrets) };
+}

@@ -84,10 +84,7 @@ function covers(scope: readonly string[] | undefined, target: string): boolean {
   return scope?.some((selector) => selector === '*' || selector === allOfTenant || selector === target) ?? true;
 }
 
-/**
- * Adds the calling account and the signal to the options of a command. The account travels in a header, because an
- * earlier release refuses an input with an unknown field.
- */
+/** Adds the calling account, which travels in a header, and the signal to the options of a command. */
 function withCaller(options: OptionsWithIssuer, { signal, headers }: CallContext): OptionsWithIssuer {
   return { ...options, signal, [commandedBy]: headers[userHeader] };
 }

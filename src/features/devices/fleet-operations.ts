@@ -52,7 +52,7 @@ export interface NodeListeners {
 /** Where MQTT devices can connect. */
 export interface FleetListeners {
   readonly listeners: readonly (MqttDeviceListener & { readonly node: string; readonly nodeHost?: string })[];
-  /** Nodes that did not respond, or run an earlier release. */
+  /** Nodes that did not respond. */
   readonly missing: readonly string[];
   /** The prefix before `product/id` in the user name of a device. */
   readonly userPrefix: string;

@@ -16,7 +16,7 @@ import { ValueLog } from './directory/backups/value-log.ts';
 import type { DirectoryContext } from './directory/directory-context.ts';
 import type { HistorySources } from './directory/device-history.ts';
 import { DirectoryWire } from './directory/device-record.ts';
-import { checkpointsTag, holderContract, Holders } from './directory/holders.ts';
+import { holderContract, Holders } from './directory/holders.ts';
 import { EndedLogins } from './directory/ended-logins.ts';
 import { NodeDevices, type NodeDevicesDeps } from './directory/node-devices.ts';
 import { createDirectoryBudget } from './directory/directory-budget.ts';
@@ -52,7 +52,7 @@ import type { NodeListeners } from './fleet-operations.ts';
 import { desiredRole } from './desired/desired-state-loader.ts';
 import { deviceMetrics } from './device-metrics.ts';
 import { uptimeOf } from './api/uptime.ts';
-import { tagsFor040 } from '../../host/upgrade-from-0.4.ts';
+import { deviceFilterFrom040, tagsFor040 } from '../../host/upgrade-from-0.4.ts';
 
 /** Updates `epochs` to hold exactly the given members. Returns whether one has joined, left or restarted. */
 function updateEpochs(epochs: Map<string, number>, members: readonly Pick<Member, 'name' | 'epoch'>[]): boolean {
@@ -161,7 +161,7 @@ function createVersionSync(node: FeatureHost, { host: { localDevices } }: NodeDe
   let queried = new Set<string>();
   return () => {
     const previouslyQueried = queried;
-    queried = new Set(holders.listWithLastVersion().filter((name) => name !== node.name));
+    queried = new Set(holders.listNodes().filter((name) => name !== node.name));
     for (const name of queried) {
       if (previouslyQueried.has(name)) continue;
       holders.lastVersion(name).then(
@@ -247,8 +247,7 @@ function followRevocations(node: FeatureHost, { host: { localDevices, overlaps }
 /** Registers the service through which other nodes reach the devices of this node. */
 function serveHolder(node: FeatureHost, devices: NodeDevices, revocationLog: EndedLogins): void {
   const { host, index, queries, desiredLoader } = devices;
-  // Register the rotation service first. Other nodes take a node that has the holder service without it for an older
-  // release, and refuse to rotate secrets.
+  // Register the rotation service first, because 0.4.0 refuses to rotate secrets while it sees a holder without it.
   serveSecrets(node, devices);
   const { localDevices } = host;
   node.rpc.register(
@@ -262,7 +261,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, revocationLog: End
       },
       endedSince: (sinceMs) => revocationLog.since(sinceMs),
       revoke: ({ name, reason, atMs, overlap }) => {
-        if (atMs !== undefined) revocationLog.add({ name, reason, atMs, ...(overlap && { overlap }) });
+        revocationLog.add({ name, reason, atMs, ...(overlap && { overlap }) });
         // A secret rotation revokes nothing now, but only when the old secret expires.
         if (overlap !== undefined) {
           host.overlaps.add(overlap);
@@ -271,7 +270,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, revocationLog: End
         // The application on this node may have set the secret from within its `authenticate` hook. The login that this
         // hook is checking must then not be revoked.
         const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);
-        const isLate = atMs !== undefined && isReceivedLate(atMs, node.parts.clock.wallMs());
+        const isLate = isReceivedLate(atMs, node.parts.clock.wallMs());
         const late = isLate ? { atMs, isCheckedHere: false } : undefined;
         deviceRevocationsOf(node).revoke(name, {
           why: `its device ${reason}`,
@@ -296,9 +295,9 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, revocationLog: End
       // Reloads the desired state.
       refreshWishes: async () => (await desiredLoader.open()).refresh(),
       endCheckpoints: () => localDevices.outbox.endCheckpoints(),
-      list: (input) => queries.listOwned(input),
-      count: (filter) => queries.countOwned(filter),
+      list: (input) => queries.listOwned({ ...input, query: deviceFilterFrom040(input.query) }),
+      count: (filter) => queries.countOwned(deviceFilterFrom040(filter)),
     },
-    { id: 'node', tags: localDevices.outbox.backups === undefined ? {} : { [checkpointsTag]: '' } },
+    { id: 'node', tags: localDevices.outbox.backups === undefined ? {} : tagsFor040.deviceHolder },
   );
 }

@@ -61,11 +61,6 @@ export interface DeviceSummaries {
   /** For each summary, the index of its period in `startsMs`. */
   readonly periods: readonly number[];
   readonly summaries: readonly Summary[];
-  /**
-   * The last number in the earlier items of this device and property. Only nodes of release 98126cf8 read it, for
-   * `increase`.
-   */
-  readonly numberBefore?: number | bigint;
 }
 
 /** Selects entries. */

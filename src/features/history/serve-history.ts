@@ -5,7 +5,6 @@ import { loadDevices } from '../devices/api/directory.ts';
 import { productsOf } from '../devices/api/node-products.ts';
 import type { HistoryStores } from './history-store.ts';
 import { HistoryQueries } from './query/history-queries.ts';
-import { findOlderNodes, describeOlderNodes, watchOlderNodes } from './legacy-nodes.ts';
 import { historyContract } from './wires.ts';
 
 /** Registers the history service on this node, until `stop` is called on the result. */
@@ -18,13 +17,8 @@ export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop()
       if (hasDirectory(host)) await (await loadDevices(host)).changeLatest(device, change);
     },
     findModel: (product) => productsOf(host).find(product)?.model,
-    findClusterNotes: () => {
-      const older = findOlderNodes(host);
-      return older.length === 0 ? [] : [describeOlderNodes(older)];
-    },
   });
-  const unwatch = watchOlderNodes(host);
-  const registration = host.clusterParts.rpc.register(
+  return host.clusterParts.rpc.register(
     historyContract,
     {
       list: (input) => service.list(input?.tenant),
@@ -40,10 +34,4 @@ export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop()
     },
     { id: 'node' },
   );
-  return {
-    stop: () => {
-      unwatch();
-      registration.stop();
-    },
-  };
 }

@@ -1,13 +1,11 @@
 import assert from 'node:assert/strict';
-import { changeEntry } from '../../../src/features/devices/directory/device-entry.ts';
-import { markEntry } from '../../../src/features/devices/directory/sealed-secrets.ts';
 import { TenantSite } from './tenant-site.ts';
 
 describe('the secrets of the device of a tenant', () => {
   const device = 'tenant--acme.boiler/b1';
   const secret = 'of b1';
 
-  it('are not stored under a name that an earlier release treats as a password', async () => {
+  it('are stored under a marked name, whose value is not the password', async () => {
     const site = await TenantSite.start();
     const { plant, node } = site;
     await plant.settle(node.devices.put(device, { secrets: { password: secret, other: 'x' } }));
@@ -26,10 +24,5 @@ describe('the secrets of the device of a tenant', () => {
     assert.notDeepEqual((await site.greet(device, 'b1', { password: Buffer.from(`unsealed:${secret}`) })).take(), [
       'connack 0x0',
     ]);
-
-    // An owner of an earlier release applies a change as it comes, also to a record with plain names.
-    const present = { secrets: { password: 'old', other: 'x' } };
-    const written = changeEntry(present, markEntry({ secrets: { password: 'new', other: '' } }, 'change'));
-    assert.deepEqual(written.secrets, { '\0password': 'unsealed:new' });
   });
 });

@@ -3,10 +3,7 @@ type Labels = Readonly<Record<string, string>>;
 /** Matches the headings that spreadsheets commonly use for the name column. */
 const otherSpelling = /^(?:display|device)?[ _-]?name$/i;
 
-/**
- * Returns the label that holds the display name of a device, or would get it. The name is stored as a label, because an
- * earlier release drops unknown fields of an entry.
- */
+/** Returns the label that holds the display name of a device, or would get it. The name has no field of its own. */
 export function toNameLabel(labels: Labels = {}): string {
   return Object.hasOwn(labels, 'name')
     ? 'name'

@@ -67,7 +67,7 @@ export function countEdgeDevices(node: HostNode, edge: string): number | undefin
 
 /**
  * Runs on the hub: returns the handler for the state stream of an edge. Its first response, `true`, confirms that the
- * hub is listening. Later ones request latest values, which an edge of an earlier release ignores.
+ * hub is listening. Later ones request latest values.
  */
 export function receiveEdgeStates(
   node: HostNode,

@@ -1,10 +1,7 @@
 import type { Duration } from '../../../config/units.ts';
 import type { DeviceRef } from './device.ts';
 
-/**
- * Replaces secrets without locking out the devices that still have the old ones. Both methods reject with
- * `incompatible` while the cluster has a node of an earlier release.
- */
+/** Replaces secrets without locking out the devices that still have the old ones. */
 export interface SecretRotations {
   /**
    * Gives a device a new secret. The old one stays valid for the overlap, and then its connections are closed. Rejects

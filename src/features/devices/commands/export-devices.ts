@@ -36,7 +36,7 @@ export async function exportDevices(
         seen += 1;
         noteProgress(describeSeen);
       }
-      // Without the byte order mark, Excel reads a file in a legacy encoding.
+      // Without the byte order mark, Excel reads a file in the code page of the system.
       yield `${out === undefined ? '' : '\uFEFF'}${table.header()}`;
     }
     for await (const device of read()) {

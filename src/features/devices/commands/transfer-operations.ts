@@ -72,11 +72,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
       flags: importFlags,
       run: async (work, { file, dryRun, ...flags }) => {
         await work.require(service);
-        const products = await work.call(wires.products, undefined).catch((error: unknown) => {
-          // A release without this method has no typed settings.
-          if (readField(error, 'code') === 'not-found') return [];
-          throw error;
-        });
+        const products = await work.call(wires.products, undefined);
         const importOptions = { ...flags, products };
         const { importDevices, dryRunImport } = await import('./import-devices.ts');
         if (dryRun) await dryRunImport(work, file, importOptions, (row) => work.call(tryPut, row));

@@ -100,8 +100,7 @@ export class DesiredWriter {
     const { records } = this.#owner;
     const record = records.read(name);
     const { claim: connection } = record;
-    // `isOld` marks a node of an earlier release, which cannot be queried.
-    if ((record.sync?.tries ?? 0) === 0 || connection?.session === undefined || connection.isOld === true) return;
+    if ((record.sync?.tries ?? 0) === 0 || connection?.session === undefined) return;
     const unsent = await this.#deviceNodes
       .activity(connection.node, name)
       .catch((error: unknown) => reportRetry(this.#context, error));

@@ -35,7 +35,7 @@ import { deviceMetrics } from '../device-metrics.ts';
 export function createExtension(host: FeatureHost): DesiredStateCode {
   return {
     checkFirstRequest: async (parts, request) => {
-      const { target, change } = checkRequest(request, productsOf(host), parts);
+      const { target, change } = checkRequest(request, productsOf(host));
       checkSize(applyDesiredChange(emptySpec, change, 0).values);
       if (target.kind !== 'device') return;
       const { entry, claim: lastConnection } = (await parts.owner.call(target.name, 'get', {})).record;
@@ -49,17 +49,11 @@ export function createExtension(host: FeatureHost): DesiredStateCode {
 function checkRequest(
   request: DesiredRequest,
   products: Products,
-  { deps }: DesiredStateParts,
 ): { readonly target: Target; readonly change: DesiredChange & { readonly values: Values } } {
   const target = toTarget(request.target);
   checkNoNestedTenant(target);
   const change = toChange(request.values, request.options);
   checkByModels(target, change.values, products);
-  const outdatedNodes = deps.holders.listWithoutDesiredState();
-  if (outdatedNodes.length > 0) {
-    const text = `the devices of ${outdatedNodes.join(', ')} would not get desired values: upgrade these nodes first`;
-    throw new ClusterError('incompatible', text);
-  }
   return { target, change };
 }
 
@@ -112,7 +106,7 @@ class NodeDesiredState implements RunningDesiredState {
   }
 
   async setDesired(request: DesiredRequest): Promise<WantedValues> {
-    const { target, change } = checkRequest(request, this.#products, this.#parts);
+    const { target, change } = checkRequest(request, this.#products);
     if (target.kind === 'device') await this.#register(target.name);
     const { wish } = await this.#change(target, change);
     const unlisted = listUnlisted(target, change.values, this.#products);

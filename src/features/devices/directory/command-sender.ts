@@ -6,7 +6,6 @@ import { traceCommand } from './command-spans.ts';
 import type { OutgoingCommand } from './device-record.ts';
 import type { Holders } from './holders.ts';
 import type { DirectoryContext } from './directory-context.ts';
-import { requestOnBus } from './legacy-commands.ts';
 
 /**
  * Routes a command to the node to which its device is connected, called its holder. Another node is tried only if the
@@ -35,8 +34,6 @@ export class CommandSender {
     signal?: AbortSignal,
   ): Promise<DeviceCommandOutcome> {
     const holder = claim?.session === undefined ? undefined : claim.node;
-    // A node of an earlier release takes commands only as requests on the bus.
-    if (holder !== undefined && claim?.isOld === true) return this.#sendOnBus(name, order, signal);
     const holderOutcome = holder === undefined ? undefined : await this.sendTo(holder, name, order, signal);
     if (holderOutcome !== undefined && !isUnreachable(holderOutcome)) return holderOutcome;
     const relayed = holderOutcome && (await this.#sendThroughServer(name, claim, order, signal));
@@ -45,13 +42,10 @@ export class CommandSender {
     const currentHolder = await this.#holders.find(name);
     const retryOutcome =
       currentHolder === undefined ? undefined : await this.sendTo(currentHolder, name, order, signal);
-    // If the record says nothing about a connection, fall back to a request on the bus. A node of an earlier release
-    // does not write records itself, and newer nodes record only the connections that they have seen it announce. A
-    // device that connected there before the first newer node joined is therefore in no record.
     return (
       retryOutcome ??
       holderOutcome ??
-      (claim === undefined ? this.#sendOnBus(name, order, signal) : explainAbsence(name, claim))
+      (claim ? explainAbsence(name, claim) : failure('offline', `no node has device ${name}`))
     );
   }
 
@@ -81,15 +75,11 @@ export class CommandSender {
     if (claim?.topic === undefined) return undefined;
     const { topic, clientId, via } = claim;
     const route = withoutUndefined({ topic, clientId, via });
-    for (const node of this.#holders.listRelays()) {
+    for (const node of this.#holders.listNodes()) {
       const outcome = await this.#holders.relay(node, { name, order, route }, signal).catch(callErrorToOutcome);
       if (outcome !== undefined && !isUnreachable(outcome)) return outcome;
     }
     return undefined;
-  }
-
-  #sendOnBus(name: string, order: OutgoingCommand, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
-    return requestOnBus({ context: this.#context, holders: this.#holders }, name, order, signal);
   }
 }
 

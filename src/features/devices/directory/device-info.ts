@@ -29,21 +29,9 @@ export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'p
  */
 export interface ScopedFilter extends DeviceFilter {
   readonly scope?: readonly string[] | undefined;
-  /** Set only by `toSentFilter`. It then has the list of device names that the filter's own `devices` would have. */
-  readonly withWanted?: Pick<DeviceFilter, 'devices'>;
 }
 
 export type ScopedQuery = DeviceQuery & ScopedFilter;
-
-/**
- * Prepares a filter for sending to other nodes. A node of an earlier release does not know the condition `wanted`, on
- * the desired state. It would ignore it and return devices that do not match. So such a filter is sent with `devices:
- * []`, which makes that node select nothing, and newer nodes read the real list from `withWanted`.
- */
-export function toSentFilter<Filter extends ScopedFilter>(filter: Filter): Filter {
-  if (filter.wanted === undefined) return filter;
-  return { ...filter, devices: [], withWanted: withoutUndefined({ devices: filter.devices }) };
-}
 
 function toStatus(device: string, { claim: connection }: DeviceRecord): DeviceStatus {
   if (connection === undefined) return { device, state: 'unknown' };
@@ -86,8 +74,7 @@ export function toInfo(
  * the display name.
  */
 export function matchesName(query: ScopedQuery, name: string, labels?: Labels): boolean {
-  const { product, search, scope } = query;
-  const { devices } = query.withWanted ?? query;
+  const { product, devices, search, scope } = query;
   if (product !== undefined && nameToRef(name).product !== product) return false;
   if (devices?.includes(name) === false) return false;
   if (search === undefined) return true;

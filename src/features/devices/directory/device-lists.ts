@@ -8,7 +8,7 @@ import { ClusterError } from '../../../base/errors.ts';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.ts';
 import type { DeviceInfo, DevicePage, DeviceState } from '../api.ts';
 import { checkStringMap } from './device-entry.ts';
-import { type ScopedFilter, type ScopedQuery, toSentFilter } from './device-info.ts';
+import type { ScopedFilter, ScopedQuery } from './device-info.ts';
 import { toName } from './device-name.ts';
 import type { OwnerCalls, Owners, SlotSelection } from './directory-calls.ts';
 import { type DirectoryContext, reportRetry } from './directory-context.ts';
@@ -70,7 +70,7 @@ function checkStates({ state, wanted }: ScopedQuery): void {
  */
 export async function listDevices(sources: ListSources, input: ScopedQuery): Promise<DevicePage> {
   checkFilter(input, 'state', 'search', 'limit', 'after');
-  const { limit = 100, after: first = '', ...query } = toSentFilter(input);
+  const { limit = 100, after: first = '', ...query } = input;
   checkInteger('limit', limit, 1, 1000);
   // Read one device more than the limit, to learn whether there is a next page.
   const found: DeviceInfo[] = [];
@@ -87,8 +87,8 @@ export async function listDevices(sources: ListSources, input: ScopedQuery): Pro
 async function readPage(sources: ListSources, input: OwnerCalls['list'][0]): Promise<SortedPage<DeviceInfo>> {
   const { limit, query } = input;
   if (query.state === 'disconnected') {
-    // Nodes of earlier releases do not know `disconnected`, so it is composed of `offline` and `silent`. A silent
-    // device that is still connected has no `reason`.
+    // No record has the state `disconnected`, so it is composed of `offline` and `silent`. A silent device that is
+    // still connected has no `reason`.
     const read = (state: DeviceState): Promise<SortedPage<DeviceInfo>> =>
       readPage(sources, { ...input, query: { ...query, state } });
     const [offline, silent] = await Promise.all([read('offline'), read('silent')]);
@@ -117,13 +117,10 @@ function nameOf({ device }: DeviceInfo): string {
 /** Counts the devices of each state. */
 export async function countDevices(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
   checkFilter(filter);
-  return countByState(sources, toSentFilter(filter));
+  return countByState(sources, filter);
 }
 
-/**
- * Counts the devices that match a filter with `registeredOf`. A node that does not know this field counts by the rest
- * of the filter.
- */
+/** Counts the devices that match a filter with `registeredOf`. */
 export async function countRegistered(sources: ListSources, filter: CountFilter): Promise<number> {
   return Object.values(await countByState(sources, filter)).reduce((sum, count) => sum + count, 0);
 }
@@ -158,8 +155,7 @@ interface ClusterQuery<NodeResponse> {
 }
 
 /**
- * Queries the nodes until each slot is covered. A slot stays uncovered while it has no owner, or if its node has failed
- * or runs an earlier release.
+ * Queries the nodes until each slot is covered. A slot stays uncovered while it has no owner, or if its node has failed.
  *
  * After a start or a failure, hundreds of slots get their owners at about the same time. So only a few are queried by
  * themselves, which waits for their owners, and then the nodes are queried for the rest. That number doubles with each

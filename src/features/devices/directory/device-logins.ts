@@ -1,8 +1,7 @@
-import { readField } from '../../../base/errors.ts';
 import type { DeviceRef } from '../api/device.ts';
 import type { DeviceEntry, DeviceVerdict } from '../api.ts';
 import type { ProductPolicy } from '../api/product.ts';
-import { verifyLoginSecret, type VerifiedSecret, type SecretChange } from '../machine/secret-notes.ts';
+import { verifyLoginSecret, type VerifiedSecret } from '../machine/secret-notes.ts';
 import { findName, refToName } from './device-name.ts';
 import type { Owners } from './directory-calls.ts';
 import { type DirectoryContext, reportRetry } from './directory-context.ts';
@@ -121,7 +120,7 @@ export class DeviceLogins {
    * fails, and the login is refused, if another client has just been issued a replacement.
    */
   async #accept(device: string, { onProof }: LoginApplicant, proof: VerifiedSecret): Promise<Refusal | undefined> {
-    const refusal = proof.use && (await this.#markSecretUsed(device, proof.use));
+    const refusal = proof.use && (await this.#owners.call(device, 'secret', proof.use)).refusal;
     if (refusal !== undefined) return ['bad-credentials', refusal];
     // After a rotation, the old secret stays valid for a period, the overlap. A connection with it must be closed when
     // that ends. The rotation notifies all nodes of that time, but this node may have started later, so set the timer
@@ -129,17 +128,6 @@ export class DeviceLogins {
     if (proof.overlap !== undefined) this.overlaps.add({ device, ...proof.overlap });
     onProof?.(proof);
     return undefined;
-  }
-
-  async #markSecretUsed(device: string, change: SecretChange): Promise<string | undefined> {
-    try {
-      return (await this.#owners.call(device, 'secret', change)).refusal;
-    } catch (error) {
-      // An owner of an earlier release cannot mark the secret. That is harmless: it never issues secrets itself, and a
-      // later owner sees from the record that the device has been online.
-      if (readField(error, 'code') === 'incompatible') return undefined;
-      throw error;
-    }
   }
 
   /** Decrypts the secrets of an entry. Returns `undefined` if that fails. */

@@ -59,10 +59,7 @@ export interface DeviceRecord {
   readonly kept?: readonly QueuedCommand[] | undefined;
   /** Outcomes of the most recent queued commands. */
   readonly ended?: readonly (readonly [id: string, outcome: DeviceCommandOutcome])[] | undefined;
-  /**
-   * The desired values that target only this device. They are stored outside the entry, because an earlier release
-   * drops unknown fields of an entry.
-   */
+  /** The desired values that target only this device. */
   readonly wish?: DesiredSpec | undefined;
   /** How far the device has reached its desired state. */
   readonly sync?: Sync | undefined;
@@ -86,7 +83,7 @@ export const storedOutcomesMax = 32;
 export interface RecordHeader {
   readonly hasQueuedCommands: boolean;
   readonly hasEntry: boolean;
-  /** True if the cluster has ended the connection of the device. Earlier releases do not set it. */
+  /** True if the cluster has ended the connection of the device. */
   readonly isAwaited: boolean;
   /** The state of the device. If undefined, the rest of the record must be decoded. */
   readonly state: DeviceState | undefined;
@@ -203,7 +200,7 @@ export class DirectoryWire {
     if (bytes === undefined) return noRecord;
     // Decode queued commands with copies, because their input goes to protocol code, which may mutate it.
     const codec = readHeader(bytes).hasQueuedCommands ? this.#codec : this.#zeroCopyCodec;
-    if (bytes[0] === format) return this.#decodeRecord(bytes.subarray(headBytes), codec);
+    if (bytes[0] === format) return withHeardMs(this.#decodeRecord(bytes.subarray(headBytes), codec));
     throw new ClusterError('incompatible', `a device record has format ${bytes[0]}: update this node`);
   }
 
@@ -278,6 +275,13 @@ export class DirectoryWire {
       activity: this.encode(mergeActivity(this.activityOf(other), this.activityOf(one))),
     };
   }
+}
+
+/** A stored claim can have `untilMs` without `heardMs`. Its version is then the time of the last message. */
+function withHeardMs(record: DeviceRecord): DeviceRecord {
+  const { claim } = record;
+  if (claim?.untilMs === undefined || claim.heardMs !== undefined) return record;
+  return { ...record, claim: { ...claim, heardMs: claim.version / 1000 } };
 }
 
 /**

@@ -50,8 +50,7 @@ export class DeviceSearch {
     const keys = ids.map((id) => childKey(refToName(parent), id));
     // Several products can have a device with the same id behind this parent. Hits are sorted so that the best one
     // comes last and wins in the map. A device whose entry names the parent is best. Otherwise prefer a product other
-    // than the parent's: earlier releases guessed that a child has the product of its parent, and have left such wrong
-    // records.
+    // than the parent's: a stored record with that product may come from a wrong guess of an earlier release.
     const rank = ({ name, isEntered }: IndexHit): number =>
       2 * Number(isEntered) + Number(nameToRef(name).product !== parent.product);
     const hits = await this.#find(keys, () => this.#queryNodes(keys));
@@ -94,14 +93,11 @@ export class DeviceSearch {
 
   async #queryNodes(keys: readonly string[]): Promise<SearchResult> {
     const { holders, slots } = this.#deps;
-    const { responses: pendingResponses, hasOldNodes } = holders.search(keys);
-    const responses = (await Promise.allSettled(pendingResponses)).flatMap((result) => {
+    const responses = (await Promise.allSettled(holders.search(keys))).flatMap((result) => {
       if (result.status === 'rejected') reportRetry(this.#context, result.reason);
       return result.status === 'rejected' ? [] : [result.value];
     });
-    // A node of an earlier release cannot be searched, so its slots are never covered. Repeating the query would not
-    // help then, and would only delay the logins.
-    const isFinal = hasOldNodes || responses.reduce((sum, response) => sum + response.slots, 0) >= slots;
+    const isFinal = responses.reduce((sum, response) => sum + response.slots, 0) >= slots;
     return { hits: responses.flatMap((response) => response.hits), isFinal };
   }
 

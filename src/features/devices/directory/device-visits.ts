@@ -136,13 +136,8 @@ export class DeviceVisits {
     const { self, members } = this.#context;
     const { claim: connection } = (await this.#owners.call(name, 'get', {})).record;
     if (connection?.session === undefined) return 'nowhere';
-    // Only another node that is still in the same run (`epoch`) can hold the device. `isOld` marks a node of an earlier
-    // release, which cannot be queried.
-    return connection.node !== self.name &&
-      connection.isOld !== true &&
-      members.get(connection.node) === connection.epoch
-      ? connection
-      : 'here';
+    // Only another node that is still in the same run (`epoch`) can hold the device.
+    return connection.node !== self.name && members.get(connection.node) === connection.epoch ? connection : 'here';
   }
 
   #remember(node: string, visit: Visit): 'elsewhere' {

@@ -3,7 +3,7 @@ import { readField } from '../../../base/errors.ts';
 import { topicSegment } from '../../../base/topic.ts';
 import type { BusSubscription } from '../../../cluster/bus/api.ts';
 import type { DeviceState, DeviceStatus } from '../api.ts';
-import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './device-info.ts';
+import { matches, type ScopedFilter, type StateEvent } from './device-info.ts';
 import { findStateName } from './device-name.ts';
 import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.ts';
 import type { DirectoryContext } from './directory-context.ts';
@@ -171,7 +171,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       if (!this.#activeWatches.has(this)) return;
       const lastDigest = after === '' ? this.#digests.get(slot) : undefined;
       const page: OwnerCalls['states'][1] = await this.#owners.call(slot, 'states', {
-        filter: toSentFilter(this.#filter),
+        filter: this.#filter,
         after,
         digest: lastDigest,
       });

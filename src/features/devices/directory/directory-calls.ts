@@ -38,7 +38,7 @@ export interface Eviction {
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
   /**
    * If set, the message evicts nothing. It is a notice for the session with this number, which keeps the device.
-   * `session` is then -1, so that a node of an earlier release, which does not know this field, ends no session.
+   * `session` is then -1, which is older than every session.
    *
    * Values are ordered by the number of the connection through which they arrived. If the record has values with a
    * higher number, all new values of this session would wrongly count as older. `version` is then that number, and the
@@ -65,14 +65,13 @@ export interface OwnerCalls {
    * Reads a record.
    *
    * To keep the response small, the record has only the outcome of the queued command `outcomeOf`. It has all outcomes
-   * if it is otherwise empty, or if there is no input, as from a node of an earlier release. `withWanted` requests the
-   * desired state and the last refusal too.
+   * if it is otherwise empty. `withWanted` requests the desired state and the last refusal too.
    *
    * `isPartial` means that the owner started without the slot's earlier records, so an empty record does not prove that
    * the device is unknown.
    */
   readonly get: [
-    { readonly outcomeOf?: string; readonly withWanted?: true } | undefined,
+    { readonly outcomeOf?: string; readonly withWanted?: true },
     {
       readonly record: DeviceRecord;
       readonly isPartial: boolean;
@@ -134,7 +133,7 @@ export interface NodeCalls {
   ];
 }
 
-/** Limits a query of a node to some slots. Version 0.3.0 ignores it, and responds for all slots that it owns. */
+/** Limits a query of a node to some slots. */
 export interface SlotSelection {
   readonly slots?: readonly number[];
 }

@@ -1,6 +1,7 @@
 import { throwRefusal, type Usage } from '../../../cluster/access/usage.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { Secrets } from '../../../base/secrets.ts';
+import { deviceChangeFrom040, deviceFilterFrom040 } from '../../../host/upgrade-from-0.4.ts';
 import type { DeviceEntry } from '../api.ts';
 import { applyClaim, type Claim, isEndedByCluster, judgeClaim } from '../machine/presence.ts';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.ts';
@@ -20,7 +21,7 @@ import { CommandQueue } from './queued/command-queue.ts';
 import { OwnedRecords, type RecordUpdate } from './owned-records.ts';
 import { OwnedSecrets } from './owned-secrets.ts';
 import { bytesPerDevice, forEachConcurrently } from './directory-budget.ts';
-import { openEntry, unmarkChange } from './sealed-secrets.ts';
+import { openEntry } from './sealed-secrets.ts';
 import { RecentRefusals } from './recent-refusals.ts';
 import { RecordIndex } from './record-index.ts';
 import { RecordSweeper } from './record-sweeper.ts';
@@ -92,7 +93,7 @@ export class DirectoryOwner implements Owners {
   /** One handler for each call of `OwnerCalls`, whose names are part of the wire protocol. */
   readonly #handlers: Handlers = {
     get: async ({ key, slot }, request) => ({
-      ...(request?.withWanted === true && {
+      ...(request.withWanted === true && {
         ...(await this.#readDesiredState(key)),
         refused: this.#refusals.find(key),
       }),
@@ -101,7 +102,7 @@ export class DirectoryOwner implements Owners {
     }),
     // Changes the desired values of the device.
     want: async ({ key }, change) => this.#desiredLoader.open().then(() => this.changeDesiredValues(key, change)),
-    put: ({ key }, input) => this.#put(key, input),
+    put: ({ key }, input) => this.#put(key, { ...input, entry: deviceChangeFrom040(input.entry) }),
     secret: ({ key }, change) => this.#secrets.change(key, change),
     tryPut: async ({ key }, change) => this.#tryPut(key, change),
     remove: ({ key }) => this.#remove(key),
@@ -117,9 +118,9 @@ export class DirectoryOwner implements Owners {
     // Applies the claims and latest values that a holder sends.
     tell: (_call, updates) => this.applyUpdates(updates),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
-    list: ({ slot }, input) => this.queries.list(slot, input),
-    count: ({ slot }, input) => this.queries.count(slot, input),
-    states: ({ slot }, input) => this.queries.states(slot, input),
+    list: ({ slot }, input) => this.queries.list(slot, { ...input, query: deviceFilterFrom040(input.query) }),
+    count: ({ slot }, input) => this.queries.count(slot, deviceFilterFrom040(input)),
+    states: ({ slot }, input) => this.queries.states(slot, { ...input, filter: deviceFilterFrom040(input.filter) }),
   };
 
   constructor(context: DirectoryContext, deps: OwnerDeps, desired: DesiredStateLoader) {
@@ -243,10 +244,7 @@ export class DirectoryOwner implements Owners {
     return { wanted: reviewer.describe(name, records.read(name)).wanted ?? null };
   }
 
-  async #put(name: string, { entry: markedChange, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
-    // The secrets of a tenant's device arrive with a prefix on their names, so that an owner of an earlier release,
-    // which knows no tenants, does not accept them for logins. Remove that prefix.
-    const change = unmarkChange(markedChange);
+  async #put(name: string, { entry: change, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
     const before = this.#records.read(name);
     if (bySelf && before.entry !== undefined) return 'unchanged';
     const { present, entry, isAboutSecrets } = this.#applyChange(name, before.entry, change);
@@ -260,7 +258,7 @@ export class DirectoryOwner implements Owners {
     if (entry.disabled === true) await this.#revoke(name, before, 'kicked');
     else if (!isEmpty(before) && invalidatesLogins(present, entry)) {
       const revokedNodes = await this.#deps.holders.revoke(name, 'has a new secret');
-      // A node of an earlier release cannot revoke logins, so disconnect the device instead.
+      // If the holder has not confirmed the revocation, at least try to disconnect the device.
       if (!revokedNodes.includes(before.claim?.node ?? '')) this.#evict(name, before.claim, 'kicked');
     }
     if (before.entry !== undefined) return 'changed';
@@ -363,7 +361,7 @@ export class DirectoryOwner implements Owners {
    * These would hide its new values until its next write, which can be minutes away.
    */
   #notifyOfLateValues({ name, claim, since, activity = noActivity }: DirectoryUpdate, current?: Claim): void {
-    if (current?.session === undefined || current.isOld === true || !this.#isNodeAlive(current)) return;
+    if (current?.session === undefined || !this.#isNodeAlive(current)) return;
     const isFromHolder = since === undefined && (claim === undefined || claim.node === current.node);
     for (const notice of isFromHolder ? [] : findConnectionNumberNotice(name, current, activity, noActivity)) {
       this.#deps.holders.evict(current.node, notice).catch((error: unknown) => reportRetry(this.#context, error));
@@ -388,8 +386,7 @@ export class DirectoryOwner implements Owners {
 
   /**
    * Returns the record with the claim applied if that wins against the stored one. If the new claim loses, its session
-   * is added to `evictions`, which go back to its sender. If it wins, the previous holder is evicted directly. A node
-   * of an earlier release (`isOld`) takes no part in evictions.
+   * is added to `evictions`, which go back to its sender. If it wins, the previous holder is evicted directly.
    */
   #applyClaim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
     const { session } = claim;
@@ -401,7 +398,7 @@ export class DirectoryOwner implements Owners {
       return record;
     }
     if (verdict !== 'accepted') return record;
-    if (currentClaim?.node !== claim.node && claim.isOld !== true) this.#evict(name, currentClaim, 'moved');
+    if (currentClaim?.node !== claim.node) this.#evict(name, currentClaim, 'moved');
     if (!this.#isNodeAlive(claim)) this.#sweeper.restart();
     if (isEndedByCluster(claim)) this.#awaited.add(name, claim.sinceMs);
     return { ...record, claim: applyClaim(currentClaim, claim) };
@@ -421,7 +418,7 @@ export class DirectoryOwner implements Owners {
    * with the records.
    */
   #evict(name: string, claim: Claim | undefined, reason: Eviction['reason']): void {
-    if (claim?.session === undefined || claim.isOld === true || !this.#isNodeAlive(claim)) return;
+    if (claim?.session === undefined || !this.#isNodeAlive(claim)) return;
     const { node, session, version } = claim;
     this.#deps.holders
       .evict(node, { name, session, version, reason })
@@ -438,7 +435,7 @@ function toGetResponse(record: DeviceRecord, request: OwnerCalls['get'][0], wire
   const queued = record.kept?.map((command) => ({ ...command, input: undefined }));
   // An otherwise empty record retains its outcomes, because only they distinguish it from the tombstone of a removed
   // device.
-  const ended = record.ended?.filter(([id]) => request === undefined || isEmpty(record) || id === request.outcomeOf);
+  const ended = record.ended?.filter(([id]) => isEmpty(record) || id === request.outcomeOf);
   return mapCommandValues({ ...record, kept: queued, ended }, (value) => wire.unpack(value));
 }
 
@@ -468,7 +465,7 @@ function findConnectionNumberNotice(
  * on the replaced claim, so a repeated update gets the notice too.
  */
 function findLostNotice({ name, claim }: DirectoryUpdate, { log }: Activity): readonly Eviction[] {
-  if (claim?.session === undefined || claim.isOld === true) return [];
+  if (claim?.session === undefined) return [];
   const lost = log.findLast(({ 3: kind, 4: text }) => kind === 'disconnected' && text === 'node-lost');
   if (lost === undefined) return [];
   // Versions are microseconds, but events have whole milliseconds. Within the same one, their order is unknown.

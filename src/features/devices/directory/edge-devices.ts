@@ -281,7 +281,7 @@ export class EdgeDevices {
     const isPartial = readField(event.value, 'partial') === true;
     const nowMs = this.#context.clock.wallMs();
     // The header `orderHeader` says whether the report has a timestamp from the device itself, which is item 3 of the
-    // parsed order. An edge of an earlier release sends no such header, and then the time of arrival is used.
+    // parsed order. Without it, as in a report that a program has published, the time of arrival is used.
     const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
     const order = this.#localDevices.nextOrder(this.#localDevices.find(name), ownMs);
     this.#localDevices.outbox.addReport(name, {

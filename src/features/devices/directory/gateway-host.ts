@@ -28,7 +28,7 @@ import { findRemovedRecords } from './removed-records.ts';
 import { type DirectoryContext, reportRetry } from './directory-context.ts';
 import { DeviceVisits, type VisitPeers } from './device-visits.ts';
 import { type HeldDevice, HeldDevices } from './held-devices.ts';
-import { beginNote, notedAtHubHeader, notedHeader } from './note-command.ts';
+import { beginNote, notedAtHubHeader } from './note-command.ts';
 import { isFromOtherCluster, userHeader } from '../../../cluster/access/system-names.ts';
 import { hasTopic } from '../../../cluster/bus/responses.ts';
 import { busRootOf } from '../../../base/tenant-names.ts';
@@ -310,8 +310,8 @@ export class GatewayHost {
   }
 
   /**
-   * Handles a command request from the bus. A node of an earlier release sends it to every node with a gateway, so a
-   * node that does not have the device must end it without a reply, and not with an error.
+   * Handles a command request from the bus. The device may have left since the request was routed here, and the
+   * request then ends without a reply, and not with an error.
    */
   #onRequest(event: BusEvent, cancel: CancelToken): unknown {
     const device = this.#findCommandTarget(event.topic);
@@ -320,8 +320,7 @@ export class GatewayHost {
     const { value: input, headers, source: node } = event;
     const wait = headers['wait'] === 'sent' ? 'sent' : 'replied';
     const issuedCommand = { name, input, by: headers[userHeader], node, isNotedAtHub: notedAtHubHeader in headers };
-    // With `notedHeader`, the sender records the command in the history itself.
-    const recordInHistory = notedHeader in headers ? undefined : beginNote(this.#context, device.name, issuedCommand);
+    const recordInHistory = beginNote(this.#context, device.name, issuedCommand);
     const running = this.#deliver(device, { name, input, wait, cancel });
     if (recordInHistory !== undefined) {
       const toOutcome = (output: unknown): DeviceCommandOutcome =>
@@ -341,7 +340,8 @@ export class GatewayHost {
     // Versions order the connections of a device across nodes. Make this node's next versions higher than the one that
     // it has just seen, so that a later connection here wins even if the local clock is behind.
     if (typeof version === 'number') this.localDevices.versions.observe(version);
-    this.localDevices.onOnlineAt(source, name, typeof session === 'number' ? session : undefined);
+    // An event without a session was published by a program, and says nothing about a connection.
+    if (typeof session === 'number') this.localDevices.onOnlineAt(source, name, session);
   }
 }
 

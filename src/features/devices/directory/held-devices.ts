@@ -74,10 +74,6 @@ export interface HeldDevice {
 /** Disconnect reasons after which a device is not expected to return immediately. */
 const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported']);
 /**
- * Nodes of earlier releases treat two connections within this time as simultaneous, and let the greater node name win.
- */
-const concurrentMs = 1000;
-/**
  * If a device connects to two nodes at about the same time, the connection that has subscribed to commands should win.
  * The session of one that has not is therefore backdated by this many microseconds.
  */
@@ -222,9 +218,9 @@ export class HeldDevices {
   adopt(name: string, claim: Claim): void {
     if (this.#isStopped || this.find(name) !== undefined) return;
     const { clock } = this.#context;
-    const { session = 0, version, untilMs = 0, sinceMs, clientId = '', via, topic } = claim;
+    const { session = 0, version, untilMs = 0, heardMs = 0, sinceMs, clientId = '', via, topic } = claim;
     // `heardMs` is the time of the device's last message, and `untilMs` the time until which it counts as online.
-    const lastSeenMs = Math.min(claim.heardMs ?? version / 1000, untilMs, clock.wallMs());
+    const lastSeenMs = Math.min(heardMs, untilMs, clock.wallMs());
     const onlineForMs = untilMs - lastSeenMs;
     const port: DevicePort = {
       clientId,
@@ -290,8 +286,8 @@ export class HeldDevices {
    * later connection does not look older even if the local clock is slow. With `isLate`, a new device of the same name
    * may have connected since the removal.
    */
-  onRemoved(name: string, atMs: number | undefined, isLate = false): void {
-    const removed = atMs === undefined ? Infinity : Math.floor(atMs) * 1000;
+  onRemoved(name: string, atMs: number, isLate = false): void {
+    const removed = Math.floor(atMs) * 1000;
     this.versions.observe(removed);
     this.outbox.onRemoved(name, removed, isLate);
   }
@@ -327,26 +323,20 @@ export class HeldDevices {
     else this.#announceConnection(held);
   }
 
-  /** Handles an `online` event of another node. Nodes of earlier releases send no session. */
-  onOnlineAt(node: string, name: string, session: number | undefined): void {
-    const { clock, self } = this.#context;
+  /** Handles an `online` event of another node. */
+  onOnlineAt(node: string, name: string, session: number): void {
+    const { self } = this.#context;
     const held = this.find(name);
     if (held === undefined) {
       this.outbox.onMoved(name);
       return;
     }
-    const hasMoved =
-      session === undefined
-        ? clock.now() >= after(held.openedAt, concurrentMs) || node > self.name
-        : isNewerSession({ node, session }, { node: self.name, session: held.session });
-    if (hasMoved) {
+    if (isNewerSession({ node, session }, { node: self.name, session: held.session })) {
       this.#drop(held, 'moved');
       return;
     }
-    // This node keeps the device, and announces it again so that the other node gives it up. A node of an earlier
-    // release sends and compares no sessions, so start a new session in that case.
-    if (session === undefined) held.session = 0;
-    // Start a new connection number, because the other node may have received reports in the meantime.
+    // This node keeps the device, and announces it again so that the other node gives it up. It starts a new
+    // connection number, because the other node may have received reports in the meantime.
     held.connectionNumber = 0;
     this.#claimAndAnnounce(held);
   }

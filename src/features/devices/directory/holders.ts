@@ -7,10 +7,10 @@
 import { call, defineService } from '../../../cluster/rpc/contract.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import { findRandom } from '../../../base/random.ts';
-import { byMethod, byTag, findCapable, findMissingCapability } from '../../../host/capabilities.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import type { DeviceCommandOutcome } from '../api.ts';
 import type { Activity } from './activity.ts';
+import { backupContract } from './backups/value-backups.ts';
 import type { OutgoingCommand } from './device-record.ts';
 import type { Visit } from './device-visits.ts';
 import type { Eviction, NodeCalls } from './directory-calls.ts';
@@ -60,8 +60,7 @@ export const holderContract = defineService('scalebus.device-holder', {
       DeviceCommandOutcome | undefined
     >(),
     evict: call<Eviction, boolean>(),
-    /** Revokes the logins of a device. Earlier releases send no `atMs`. */
-    revoke: call<Omit<LoginRevocation, 'atMs'> & { readonly atMs?: number }>({ idempotent: true }),
+    revoke: call<LoginRevocation>({ idempotent: true }),
     // Returns the login revocations since a wall time.
     endedSince: call<number, readonly LoginRevocation[]>({ idempotent: true }),
     removals: call<readonly string[], readonly Removal[]>({ idempotent: true }),
@@ -83,12 +82,6 @@ export const holderContract = defineService('scalebus.device-holder', {
   },
 });
 
-/**
- * Tag of the holder service on a node that supports checkpoints of latest values: it has a log for them, reads them
- * from backups, and as an owner notifies a holder of late values that would hide its new ones.
- */
-export const checkpointsTag = 'value-checkpoints';
-
 /** Timeout of a call that a node can serve from memory. */
 const responseTimeoutMs = 1000;
 /** Time in which a node writes the largest number of devices that can wait for a checkpoint, at 1,000 per second. */
@@ -98,11 +91,11 @@ const checkpointTimeoutMs = 30_000;
  * Client for the holders, which are the nodes to which devices are connected. Its methods reject like any service call.
  */
 export class Holders {
-  readonly #node: Pick<HostNode, 'rpc' | 'bus' | 'parts'>;
+  readonly #node: Pick<HostNode, 'rpc' | 'parts'>;
   readonly #client;
 
-  constructor({ rpc, bus, parts }: HostNode) {
-    this.#node = { rpc, bus, parts };
+  constructor({ rpc, parts }: HostNode) {
+    this.#node = { rpc, parts };
     this.#client = rpc.client(holderContract);
   }
 
@@ -118,9 +111,9 @@ export class Holders {
     return this.#client.command({ name, order }, withoutUndefined({ node, signal, timeoutMs }));
   }
 
-  /** Lists the nodes that support `relay`. */
-  listRelays(): readonly string[] {
-    return this.#nodesWith('relay');
+  /** Lists the nodes that run the directory. */
+  listNodes(): readonly string[] {
+    return this.#node.rpc.instances(holderContract.name).map(({ node }) => node);
   }
 
   /**
@@ -144,7 +137,7 @@ export class Holders {
 
   /** Revokes the logins of a device on all nodes. Resolves with the nodes that have confirmed it. Never rejects. */
   async revoke(name: string, reason: RevocationReason, overlap?: DeviceOverlap): Promise<readonly string[]> {
-    const nodes = this.#nodesWith('revoke');
+    const nodes = this.listNodes();
     const atMs = this.#node.parts.clock.wallMs();
     const responses = await Promise.allSettled(
       nodes.map((node) =>
@@ -170,15 +163,15 @@ export class Holders {
    * rejects.
    */
   async refreshDesiredValues(): Promise<boolean> {
-    const requests = this.#nodesWith('refreshWishes').map((node) =>
+    const requests = this.listNodes().map((node) =>
       this.#client.refreshWishes(undefined, { node, timeoutMs: 3 * responseTimeoutMs }),
     );
     return (await Promise.allSettled(requests)).every(({ status }) => status === 'fulfilled');
   }
 
-  /** Makes each node that supports it search for the clients of these devices. */
+  /** Makes each node search for the clients of these devices. */
   async resume(devices: readonly AwaitedDevice[]): Promise<void> {
-    const nodes = this.#nodesWith('resume');
+    const nodes = this.listNodes();
     await Promise.all(nodes.map((node) => this.#client.resume(devices, { node, timeoutMs: responseTimeoutMs })));
   }
 
@@ -187,19 +180,16 @@ export class Holders {
    * values, and a node that has missed this call ends its checkpoints when it loads desired state.
    */
   async endCheckpoints(): Promise<void> {
-    const nodes = findCapable(this.#node.rpc.instances(holderContract.name), byTag(checkpointsTag));
+    const nodes = this.#listLoggingNodes();
     await Promise.allSettled(
       nodes.map((node) => this.#client.endCheckpoints(undefined, { node, timeoutMs: checkpointTimeoutMs })),
     );
   }
 
-  allHaveCheckpoints(): boolean {
-    return this.#node.rpc.instances(holderContract.name).every(byTag(checkpointsTag));
-  }
-
-  /** Lists the nodes that store device records, but do not support desired state. */
-  listWithoutDesiredState(): readonly string[] {
-    return findMissingCapability(this.#node.rpc.instances(holderContract.name), byMethod('refreshWishes'));
+  /** Whether all nodes of the directory have `copies`. A node without it reads no values from the backups. */
+  allLogValues(): boolean {
+    const logging = this.#listLoggingNodes();
+    return this.listNodes().every((node) => logging.includes(node));
   }
 
   /**
@@ -207,32 +197,27 @@ export class Holders {
    * device stays with its client there.
    */
   visit(node: string, visit: Visit): Promise<boolean> {
-    const options = { node, timeoutMs: responseTimeoutMs };
-    if (this.#nodesWith('visit').includes(node)) return this.#client.visit(visit, options);
-    // A node of an earlier release can only say whether it has the device. That is enough for an ordinary message of a
-    // connected client. It cannot be passed a reply to a command, so in that case, and for a connectionless client, the
-    // second client takes the device over.
-    return visit.hasConnection && !visit.reply ? this.#client.has(visit.name, options) : Promise.resolve(false);
+    return this.#client.visit(visit, { node, timeoutMs: responseTimeoutMs });
   }
 
   /**
-   * Requests part of a page from each node that supports it. Names are spread over the nodes by hash, so each node has
+   * Requests part of a page from each node. Names are spread over the nodes by hash, so each node has
    * about `limit / nodes` of a page. Requesting that mean plus three standard deviations from each nearly always fills
    * the page.
    */
   list(input: NodeCalls['list'][0], skipped: ReadonlySet<string>): ReadonlyMap<string, Promise<NodeCalls['list'][1]>> {
-    const nodes = this.#nodesWith('list').filter((node) => !skipped.has(node));
+    const nodes = this.listNodes().filter((node) => !skipped.has(node));
     const mean = input.limit / nodes.length;
     const limit = Math.min(input.limit, Math.ceil(mean + 3 * Math.sqrt(mean)));
     return new Map(nodes.map((node) => [node, this.#client.list({ ...input, limit }, { node })]));
   }
 
-  /** Requests the record counts from each node that supports it. */
+  /** Requests the record counts from each node. */
   count(
     input: NodeCalls['count'][0],
     skipped: ReadonlySet<string>,
   ): ReadonlyMap<string, Promise<NodeCalls['count'][1]>> {
-    const nodes = this.#nodesWith('count').filter((node) => !skipped.has(node));
+    const nodes = this.listNodes().filter((node) => !skipped.has(node));
     return new Map(nodes.map((node) => [node, this.#client.count(input, { node })]));
   }
 
@@ -241,31 +226,18 @@ export class Holders {
    * directory.
    */
   async endedSince(node: string, sinceMs: number): Promise<readonly LoginRevocation[] | undefined> {
-    const instance = this.#node.rpc.instances(holderContract.name).find((one) => one.node === node);
-    if (instance === undefined) return undefined;
-    return 'endedSince' in instance.service.methods ? this.#client.endedSince(sinceMs, { node }) : [];
+    return this.listNodes().includes(node) ? this.#client.endedSince(sinceMs, { node }) : undefined;
   }
 
-  /** Queries a random node for which of these devices were removed. Finds none if no node supports the query. */
+  /** Queries a random node for which of these devices were removed. */
   async removals(names: readonly string[]): Promise<readonly Removal[]> {
-    const nodes = this.#nodesWith('removals');
-    const node = findRandom(this.#node.parts.random, nodes);
+    const node = findRandom(this.#node.parts.random, this.listNodes());
     return node === undefined ? [] : this.#client.removals(names, { node, timeoutMs: 20 * responseTimeoutMs });
   }
 
-  /** Queries each node that supports it for its records with these index keys. */
-  search(keys: readonly string[]): {
-    readonly responses: readonly Promise<IndexResult>[];
-    readonly hasOldNodes: boolean;
-  } {
-    const nodes = this.#nodesWith('search');
-    const requests = nodes.map((node) => this.#client.search(keys, { node, timeoutMs: 5 * responseTimeoutMs }));
-    return { responses: requests, hasOldNodes: nodes.length < this.#nodesWith('has').length };
-  }
-
-  /** Lists the nodes that support `lastVersion`. */
-  listWithLastVersion(): readonly string[] {
-    return this.#nodesWith('lastVersion');
+  /** Queries each node for its records with these index keys. */
+  search(keys: readonly string[]): readonly Promise<IndexResult>[] {
+    return this.listNodes().map((node) => this.#client.search(keys, { node, timeoutMs: 5 * responseTimeoutMs }));
   }
 
   /**
@@ -281,15 +253,6 @@ export class Holders {
     return this.#client.activity(name, { node, timeoutMs: responseTimeoutMs });
   }
 
-  /**
-   * Checks whether a node of an earlier release, which has no directory and takes commands only from the bus, responds
-   * on a command topic.
-   */
-  hasOldResponder(topic: string): boolean {
-    const holders = new Set(this.#node.rpc.instances(holderContract).map(({ node }) => node));
-    return this.#node.bus.explain(topic).responders.some(({ node }) => !holders.has(node));
-  }
-
   /** Queries all nodes, with a short timeout, for the one that holds a device. Never rejects. */
   find(name: string): Promise<string | undefined> {
     return new Promise((resolve) => {
@@ -301,8 +264,8 @@ export class Holders {
     });
   }
 
-  /** Lists the nodes that have a method. Nodes of earlier releases do not have all of them. */
-  #nodesWith(method: keyof typeof holderContract.methods): readonly string[] {
-    return findCapable(this.#node.rpc.instances(holderContract.name), byMethod(method));
+  /** Lists the nodes that have `copies`, and therefore a log of latest values. */
+  #listLoggingNodes(): readonly string[] {
+    return this.#node.rpc.instances(backupContract.name).map(({ node }) => node);
   }
 }

@@ -5,7 +5,6 @@ import { ClusterError } from '../../../base/errors.ts';
 import { optionError } from '../../../base/option-checks.ts';
 import { bytesToText, textToBytes } from '../../../base/text.ts';
 import type { StateStore } from '../../../io/storage/state-store.ts';
-import type { BusSubscription } from '../../../cluster/bus/api.ts';
 import { degradedNodesOf } from '../../../state/placement/api/degraded-nodes.ts';
 import type { Sinks } from '../../../state/sinks/api.ts';
 import type {
@@ -73,7 +72,6 @@ import { type DirectoryContext, reportRetry } from './directory-context.ts';
 import { DirectoryOwner, type OwnerDeps } from './directory-owner.ts';
 import { type DeviceEdge, EdgeDevices } from './edge-devices.ts';
 import { EdgeHandovers } from './edge-handovers.ts';
-import { followOldNodes } from './legacy-presence.ts';
 import { GatewayHost } from './gateway-host.ts';
 import { type RecordIndex, tokenSecret } from './record-index.ts';
 import { tenantFullMessage, Registrations } from './registrations.ts';
@@ -139,7 +137,6 @@ export class NodeDevices implements Devices {
   readonly #commands: ClusterCommands;
   readonly #edgeHandovers: EdgeHandovers;
   readonly #watches = new Set<DeviceWatch>();
-  readonly #oldNodeSubscription: BusSubscription;
 
   constructor(context: DirectoryContext, deps: NodeDevicesDeps) {
     this.#context = context;
@@ -186,7 +183,7 @@ export class NodeDevices implements Devices {
           degraded: degradedNodesOf(node),
           membership,
           zoneOf,
-          allHaveCheckpoints: () => deps.holders.allHaveCheckpoints(),
+          allLogValues: () => deps.holders.allLogValues(),
         },
         backedUpValues,
         outbox,
@@ -201,7 +198,6 @@ export class NodeDevices implements Devices {
       register,
     });
     this.#search = new DeviceSearch(context, deps);
-    this.#oldNodeSubscription = followOldNodes(context, this.host.localDevices);
   }
 
   /** The records that this node owns. */
@@ -254,13 +250,7 @@ export class NodeDevices implements Devices {
   async getWithUncertainty(name: string): Promise<DeviceInfo & { mayLackEntry: boolean; isWantedUnknown: boolean }> {
     const { record, wanted: desired, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
     const mayLackEntry = isPartial && record.entry === undefined && record.entryRevision === undefined;
-    // An owner of an earlier release will never report desired state, so it does not count as unknown.
-    const isWantedUnknown = desired === undefined && this.#deps.holders.listWithoutDesiredState().length === 0;
-    return {
-      ...toInfo(name, record, desired ?? undefined),
-      mayLackEntry,
-      isWantedUnknown,
-    };
+    return { ...toInfo(name, record, desired ?? undefined), mayLackEntry, isWantedUnknown: desired === undefined };
   }
 
   list(query: ScopedQuery = {}): Promise<DevicePage> {
@@ -446,7 +436,7 @@ export class NodeDevices implements Devices {
   }
 
   rotate(device: DeviceName, options?: DeviceRotationOptions): Promise<RotatedSecret> {
-    return rotateDevice(this.#deps.node, this.secrets, device, options);
+    return rotateDevice(this.secrets, device, options);
   }
 
   rotateProduct(product: string, options?: RotationOptions): Promise<RotatedSecret> {
@@ -468,7 +458,6 @@ export class NodeDevices implements Devices {
   }
 
   async stop(): Promise<void> {
-    this.#oldNodeSubscription.stop();
     this.host.overlaps.stop();
     this.desiredLoader.stop();
     const { localDevices: held } = this.host;
@@ -562,8 +551,7 @@ export class NodeDevices implements Devices {
     const backupActivity = this.#holderHasAllValues(claim) ? undefined : outbox.backups?.findActivity(name, record);
     const node = claim?.session === undefined ? await holders.find(name) : claim.node;
     let unsent = outbox.activityOf(name);
-    // `isOld` marks a node of an earlier release, which cannot be queried.
-    if (node !== undefined && claim?.isOld !== true) {
+    if (node !== undefined) {
       const newest = await holders.activity(node, name).catch((error: unknown) => {
         reportRetry(this.#context, error);
         return backupActivity ?? outbox.backups?.findActivity(name, record, node) ?? noActivity;

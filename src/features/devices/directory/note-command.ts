@@ -4,9 +4,6 @@ import type { DeviceCommandOutcome } from '../api.ts';
 import { nameToRef } from './device-name.ts';
 import type { DirectoryContext } from './directory-context.ts';
 
-/** Header that marks a bus request whose sender records the command in the history itself. */
-export const notedHeader = 'scalebus-noted';
-
 /**
  * Header that marks a command that the directory of a hub sends to an edge. Both record it, but the hub does not store
  * the edge's record.

@@ -39,9 +39,8 @@ export class OwnedSecrets implements SecretHolder {
     if (keyId !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
     if (keyId !== undefined) return sealEntry(this.#keys, keyId, name, entry);
     this.#context.onPlainSecret();
-    // Without a key, the secrets stay plain. Those of a tenant get a prefix on their names, so that a node of an
-    // earlier release, which knows no tenants, does not accept them for logins.
-    return findTenant(name) === undefined ? entry : markEntry(entry, 'entry');
+    // Without a key, the secrets stay plain. Those of a tenant have a form of their own.
+    return findTenant(name) === undefined ? entry : markEntry(entry);
   }
 
   /**

@@ -2,7 +2,6 @@ import { ClusterError } from '../../../base/errors.ts';
 import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
 import { countRegistered, type ListSources } from './device-lists.ts';
 import type { OwnerCalls, Owners } from './directory-calls.ts';
-import { markEntry } from './sealed-secrets.ts';
 
 /** This node's cached count of the registered devices of one tenant. */
 interface Tally {
@@ -49,11 +48,9 @@ export class Registrations {
    * Writes an entry. Resolves with `full` if the device is new and its tenant is at the limit. Rejects if records are
    * unreachable.
    */
-  async put(name: string, request: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
+  async put(name: string, input: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
     const { owners } = this.#sources;
     const tenant = findTenant(name);
-    // The secrets of a tenant travel under marked names, so that a node without tenant support ignores them.
-    const input = tenant === undefined ? request : { ...request, entry: markEntry(request.entry, 'change') };
     const max = tenant === undefined ? undefined : this.#findMax(tenant);
     if (tenant === undefined || max === undefined) return owners.call(name, 'put', input);
     const { record } = await owners.call(name, 'get', {});

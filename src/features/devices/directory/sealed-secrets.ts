@@ -6,16 +6,13 @@
  *
  * - `password: value` is a plain secret.
  * - `\0password: ciphertext` is an encrypted one.
- * - `\0password: unsealed:value` is a plain secret that is hidden from older nodes, which look only for `password`.
+ * - `\0password: unsealed:value` is a plain secret of a tenant's device.
  */
 import { type DataKeys, keyIdOfSealed } from '../../../host/data-keys.ts';
 import type { DeviceEntry } from '../api.ts';
 import { isNoteName } from '../machine/secret-notes.ts';
 
-/**
- * Prefix of the name of an encrypted secret. An older node thus preserves the value, but never mistakes it for the
- * password.
- */
+/** Prefix of the name of an encrypted secret, or of a tenant's. */
 export const sealedMark = '\0';
 
 /** Prefix of a plain value under a marked name, in the position where an encrypted value has its key id. */
@@ -40,7 +37,7 @@ export function openEntry(keys: DataKeys, device: string, entry: DeviceEntry): D
         ? value.slice(plainPrefix.length)
         : keys.open(value, encryptionContextOf(device, name.slice(1))),
     ]);
-  // If a secret has both a plain and an encrypted value, the plain one is newer: an older node has written it.
+  // A stored secret can have both values. The plain one is then newer: a release without encryption has written it.
   return { ...entry, secrets: Object.fromEntries([...opened, ...plain]) };
 }
 
@@ -54,28 +51,11 @@ export function sealEntry(keys: DataKeys, key: string, device: string, entry: De
   return { ...entry, secrets: Object.fromEntries(sealed) };
 }
 
-/**
- * Converts the plain secrets of a tenant's device to the hidden form. An older node knows no tenants, and if it saw the
- * secrets, it would admit the device without confining it to its tenant.
- *
- * `what` says whether this is a whole entry, or a change that will be merged into one. A change also removes the
- * unmarked names, because the node that merges it may be such an older node, and would keep their old values.
- */
-export function markEntry(entry: DeviceEntry, what: 'entry' | 'change'): DeviceEntry {
+/** Converts the plain secrets of a tenant's device to their stored form. */
+export function markEntry(entry: DeviceEntry): DeviceEntry {
   if (entry.secrets === undefined) return entry;
-  const plainSecrets = Object.entries(entry.secrets);
-  // An empty string removes a secret.
-  const marked = plainSecrets.map(([name, value]) => [sealedMark + name, value === '' ? '' : plainPrefix + value]);
-  const removed = what === 'change' ? plainSecrets.map(([name]) => [name, '']) : [];
-  return { ...entry, secrets: Object.fromEntries([...marked, ...removed]) };
-}
-
-/** Reverses `markEntry` for a change. */
-export function unmarkChange(change: DeviceEntry): DeviceEntry {
-  const marked = Object.entries(change.secrets ?? {}).filter(([name]) => name.startsWith(sealedMark));
-  if (marked.length === 0) return change;
-  const plainSecrets = marked.map(([name, value]) => [name.slice(1), value.slice(plainPrefix.length)]);
-  return { ...change, secrets: Object.fromEntries(plainSecrets) };
+  const marked = Object.entries(entry.secrets).map(([name, value]) => [sealedMark + name, plainPrefix + value]);
+  return { ...entry, secrets: Object.fromEntries(marked) };
 }
 
 /** Checks whether a stored entry has an unencrypted secret. */

@@ -330,7 +330,7 @@ export class DevicePublisher {
     if (timeMs !== undefined && timeMs <= nowMs + skewMsMax) return timeMs;
     const hasTimeField = this.#deps.products?.find(device.product)?.findTime !== undefined;
     // A time in the future is reported, but still published. Only a time from the product's `timeField` is replaced, if
-    // it is more than a day ahead. One that the protocol has set as `timeMs` never is, for compatibility.
+    // it is more than a day ahead. One that the protocol has set as `timeMs` never is.
     if (timeMs !== undefined && (timeMs <= nowMs + aheadMsMax || !hasTimeField)) {
       this.#deps.reportDrop(device, clockAheadMessage);
       return timeMs;

@@ -34,13 +34,11 @@ export interface Claim {
   readonly untilMs?: number | undefined;
   /**
    * Start of the period that ends at `untilMs`. If the cluster was unreachable for some time since then, the period is
-   * extended by that time. Earlier releases omit this field.
+   * extended by that time.
    */
   readonly heardMs?: number | undefined;
   /** The topic of one of the device's messages. Set only together with `untilMs`. */
   readonly topic?: string | undefined;
-  /** The node runs a release without the directory, so another node makes the claim on its behalf. */
-  readonly isOld?: boolean | undefined;
 }
 
 /** `stale`: the claim is out of date. `superseded`: the device has a newer connection at another node. */

@@ -25,13 +25,13 @@ export interface OldSecret {
 }
 
 /**
- * Metadata of a secret that was issued or rotated. It is stored as an additional secret, so all nodes, including older
- * releases, encrypt, merge and persist it like one.
+ * Metadata of a secret that was issued or rotated. It is stored as an additional secret, so it is encrypted, merged
+ * and persisted like one.
  */
 interface SecretNote {
   /**
-   * The secret that the note describes. The note is ignored if the stored secret differs, as when an older node has
-   * replaced it.
+   * The secret that the note describes. The note is ignored if the stored secret differs, as when `put` has replaced
+   * it.
    */
   readonly secret: string;
   readonly sinceMs: number;
@@ -95,8 +95,8 @@ export function findProvisioningRefusal({ entry = {}, claim: connectionState }: 
   const { secrets = {} } = entry;
   const isUnused = (name: string): boolean => {
     const unused = findNote(secrets, name)?.unused;
-    // A node of an older release admits a login without clearing `unused`. So the secret also counts as used if the
-    // device's online state has changed since it was issued. If the device was online at that time, its disconnect
+    // A stored note can still have `unused` after a login at an earlier release. So the secret also counts as used if
+    // the device's online state has changed since it was issued. If the device was online at that time, its disconnect
     // changes the state too, so only a new connection counts.
     const currentVersion = unused?.wasOnline === true ? connectionState?.session : connectionState?.version;
     return unused !== undefined && (currentVersion ?? 0) <= unused.version;

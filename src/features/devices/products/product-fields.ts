@@ -83,7 +83,7 @@ export const commandFields = fields({
 export const productFields = fields({
   /** The name of the product, as used in topics. @defaultValue the name of the file */
   name: text(),
-  /** An older spelling of `name`. Both may be given. */
+  /** The same as `name`, which wins if both are given. */
   product: text({ isOld: true }),
   /** A display name. */
   title: text(),

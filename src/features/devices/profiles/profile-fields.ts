@@ -90,7 +90,7 @@ export const profileFields = fields({
   topics: list(topicFields, { single: true }),
   /** How commands are sent. The first matching entry is used. */
   commands: list(profileCommandFields, { single: true }),
-  /** An older spelling of `commands`. Both may be given. */
+  /** More entries of `commands`, which come after those. */
   command: list(profileCommandFields, { single: true, isOld: true }),
   /**
    * Additional topic filters that devices may subscribe to on a gateway without a broker. On a broker, matching topics

@@ -5,13 +5,10 @@
 import { fields } from '../../../config/kinds.ts';
 import { read } from '../../../config/read.ts';
 import { ClusterError } from '../../../base/errors.ts';
-import { findMissingCapability } from '../../../host/capabilities.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.ts';
 import { toName } from '../directory/device-name.ts';
-import { holderContract } from '../directory/holders.ts';
 import type { SecretChanges } from '../directory/secrets/secret-changes.ts';
-import { secretsContract } from './secret-operations.ts';
 import { rotationInputs, secretName } from './rotation-fields.ts';
 
 const defaultOverlapMs = 86_400_000;
@@ -23,7 +20,6 @@ const secretLengthMax = 1024;
  * expires.
  */
 export async function rotateDevice(
-  node: HostNode,
   changes: SecretChanges,
   device: unknown,
   options: DeviceRotationOptions = {},
@@ -33,7 +29,7 @@ export async function rotateDevice(
   if (name.includes('\0')) {
     throw new ClusterError('invalid-options', 'option name: give it without the character U+0000');
   }
-  checkRotation(node, secret);
+  checkSecretLength(secret);
   return { secret, oldUntilMs: await changes.rotate(toName(device), name, secret, overlapMs) };
 }
 
@@ -46,20 +42,14 @@ export async function rotateProduct(
 ): Promise<RotatedSecret> {
   const parsed = read(fields(rotationInputs), options, { ownerName: 'rotateProduct' });
   const { secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
-  checkRotation(node, secret);
+  checkSecretLength(secret);
   const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;
   await (await import('./product-rotation.ts')).writeProductSecret(node, product, { secret, oldUntilMs });
   return { secret, oldUntilMs };
 }
 
-function checkRotation({ rpc }: HostNode, secret: string): void {
+function checkSecretLength(secret: string): void {
   if (secret.length > secretLengthMax) {
     throw new ClusterError('invalid-options', `option secret: give at most ${secretLengthMax} characters`);
   }
-  // A node of an older release would refuse the old secret immediately, and would never close the connections that used
-  // it. Such a node runs the device directory (`holderContract`), but not the rotation service (`secretsContract`).
-  const capable = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
-  const older = findMissingCapability(rpc.instances(holderContract.name), ({ node }) => capable.has(node));
-  if (older.length === 0) return;
-  throw new ClusterError('incompatible', `these nodes know no overlap: ${older.join(', ')}; upgrade them first`);
 }

@@ -15,7 +15,7 @@ const service = {
   version: '1.0.0',
   absent: {
     code: 'not-found',
-    text: 'no node of this release keeps devices: start one with --mqtt or with a listener',
+    text: 'no node keeps devices: start one with --mqtt or with a listener',
   },
 } as const;
 
@@ -53,7 +53,7 @@ export const secretOperations = [
   }),
 ];
 
-/** Contract of the rotation service. Every node that manages devices serves it, unless it runs an older release. */
+/** Contract of the rotation service. Every node that manages devices serves it. */
 export const secretsContract = contractOf(service, secretOperations);
 
 function rotationToLines({ secret, oldUntilMs }: RotatedSecret): readonly string[] {

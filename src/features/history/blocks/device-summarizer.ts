@@ -37,8 +37,6 @@ export class DeviceSummarizer {
   readonly #query: DeviceQuery;
   readonly #fromMs: number;
   readonly #columns = new Map<string, MutableSummaries>();
-  /** For `increase`: the last numeric reading of each property in the summaries that `take` has returned. */
-  readonly #lastNumbers = new Map<string, number | bigint>();
   #summaries = 0;
 
   constructor(device: string, query: DeviceQuery) {
@@ -50,11 +48,6 @@ export class DeviceSummarizer {
   /** Number of summaries that `take` has not yet returned. */
   get summaries(): number {
     return this.#summaries;
-  }
-
-  /** Number of properties whose last numeric reading is remembered for `increase`. */
-  get meters(): number {
-    return this.#lastNumbers.size;
   }
 
   /** Adds raw readings. Ignores properties and times that the query does not select. */
@@ -101,11 +94,6 @@ export class DeviceSummarizer {
     const items = [...this.#columns.values()].toSorted(byProperty);
     this.#columns.clear();
     this.#summaries = 0;
-    for (const { property, summaries } of this.#query.aggregates.includes('increase') ? items : []) {
-      // `numbers` counts the numeric readings of a summary.
-      const last = summaries.findLast(({ numbers }) => numbers > 0);
-      if (last !== undefined) this.#lastNumbers.set(property, last.lastNumber);
-    }
     return items;
   }
 
@@ -122,9 +110,7 @@ export class DeviceSummarizer {
   }
 
   #addColumn(property: string): MutableSummaries {
-    const numberBefore = this.#lastNumbers.get(property);
-    const empty = { device: this.device, property, periods: [], summaries: [] };
-    const column = numberBefore === undefined ? empty : { ...empty, numberBefore };
+    const column = { device: this.device, property, periods: [], summaries: [] };
     this.#columns.set(property, column);
     return column;
   }

@@ -82,9 +82,7 @@ export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
   return endBlock(writer);
 }
 
-/**
- * Re-encodes a block in the short form if most of its hours are short. Nodes of release 98126cf8 cannot read that form.
- */
+/** Re-encodes a block in the short form if most of its hours are short. */
 export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
   const isSliceFull = countSteps(columnsPerSlice);
   let shortMinusLongHours = 0;
@@ -104,7 +102,7 @@ export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
 
 /**
  * Encodes all readings of a day as a complete block. Returns `undefined` if an hour has too many readings, or if there
- * are too many columns to decode in one time slice. Release 98126cf8 cannot read such a block.
+ * are too many columns to decode in one time slice.
  */
 export function encodeCompleteHours(columns: readonly Column[]): Uint8Array | undefined {
   if (columns.length > columnsPerSlice || columns.some(hasLongHour)) return undefined;

@@ -41,7 +41,7 @@ const referenceVersion = 2;
 
 /**
  * Encodes a reference block. It is stored instead of the readings if they are so few that the hourly summaries from
- * `encodeCompleteHours` contain them all. Release 98126cf8 cannot read it.
+ * `encodeCompleteHours` contain them all.
  */
 export function encodeReference(): Uint8Array {
   return endBlock(beginBlock('readings', referenceVersion));

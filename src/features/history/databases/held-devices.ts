@@ -19,8 +19,7 @@ export interface HoldingParts {
   readonly heldChanges: HeldChanges;
   /**
    * Whether removals may become pending and changes may be held. It is false if the stored list of pending removals is
-   * not safe: a node of an earlier release would ignore it after taking over the queue, and merging the queue's
-   * replicas after a network partition could lose it.
+   * not safe: merging the queue's replicas after a network partition could lose it.
    */
   readonly mayHold: () => boolean;
   /** Reports what happened to the stream of held changes, and which devices may have lost changes. */

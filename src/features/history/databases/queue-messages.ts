@@ -61,7 +61,7 @@ export function findSentChange(topic: string, value: unknown): Change | undefine
 
 /**
  * Creates the function that returns the key of a message, which is its device. The key is empty for a message without a
- * device, and for points of several devices, which only earlier releases send.
+ * device, and for points of several devices, which an earlier release may have left in the queue.
  */
 export function createKeyReader(): (event: { readonly topic: string; readonly value: unknown }) => string {
   const keyByTopic = new BoundedMap<string, string>(topicsMax);

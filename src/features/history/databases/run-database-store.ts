@@ -98,8 +98,8 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   // Undefined at first, because the bridge can start sending before `runFeatureBridge` returns it.
   let startedBridge: FeatureBridge | undefined;
   const describe = (error: unknown): string => startedBridge?.describe(error) ?? 'the database has failed';
-  // That is only safe if the list of pending removals cannot be lost. A node of an earlier release would ignore it
-  // after taking over the queue, and merging the queue's replicas after a network partition could drop it.
+  // That is only safe if the list of pending removals cannot be lost. Merging the queue's replicas after a network
+  // partition could drop it.
   const mayHold = (): boolean => startedBridge !== undefined && !pending.owner.canMerge;
   const findKeepMs = (): number => findStoredRetention(host, context).keepMs;
   const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, heldChanges, mayHold, onLoss };
@@ -215,9 +215,8 @@ function toBridgePlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBrid
     ...must(hooks, 'the hooks of a history that runs'),
   });
   // `forwards` tells the bridge which topics to queue. Its `key` is an expression, and messages with the same key stay
-  // in order. This release ignores it and uses `keyOf` below. The constant must still stay, for two reasons: queued
-  // records identify their forward by its fields, and an earlier release without `keyOf` needs all messages in one
-  // order.
+  // in order. The bridge ignores it and uses `keyOf` below. The constant must still stay, because queued records
+  // identify their forward by its fields.
   const forwards = [{ from: historyTopics(definition), key: "''" }];
   const toBridgeFields = (document: object): object => {
     const databaseField = readField(document, findSpelling('database', Object.keys(document)) ?? '');

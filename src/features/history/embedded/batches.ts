@@ -24,14 +24,11 @@ export function toSummaryBatches(items: readonly DeviceSummaries[]): Iterable<re
 }
 
 function* cutItem({ device, property, ...item }: DeviceSummaries): Generator<DeviceSummaries, void> {
-  let { numberBefore } = item;
   let start = 0;
   for (const summaries of toBatches(item.summaries, weighSummary)) {
     const periods = item.periods.slice(start, start + summaries.length);
-    yield { device, property, periods, summaries, ...(numberBefore !== undefined && { numberBefore }) };
+    yield { device, property, periods, summaries };
     start += summaries.length;
-    // Each part carries the last numeric reading before it, from which the `increase` of a meter continues.
-    numberBefore = summaries.findLast(({ numbers }) => numbers > 0)?.lastNumber ?? numberBefore;
   }
 }
 

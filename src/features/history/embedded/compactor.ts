@@ -436,8 +436,8 @@ export class Compactor {
   }
 
   /**
-   * Commits a rewrite in the form of a flush that consumes nothing from the inbox, which leaders of all releases
-   * understand. For data copied from another partition, this one inherits the gaps and deleted days of `origin`.
+   * Commits a rewrite in the form of a flush that consumes nothing from the inbox. For data copied from another
+   * partition, this one inherits the gaps and deleted days of `origin`.
    */
   async #commitRewrite(rewrite: Rewrite, tables: readonly Table[], work: Work, origin?: Manifest): Promise<void> {
     const { source, target } = rewrite;
@@ -590,8 +590,7 @@ export class Compactor {
     const { keepSummariesMs } = this.#retention;
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
-    const shortensHours = !this.#parts.expectsOlderNode();
-    return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles, mayUseShortForm: shortensHours };
+    return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles };
   }
 
   async #runJob(job: Job, work: Work, plannedParts: Planned & Pick<JobParts, 'takeHeadroom'>): Promise<void> {

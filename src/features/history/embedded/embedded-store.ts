@@ -34,8 +34,6 @@ export interface EmbeddedParts {
   readonly client: ServiceClient<typeof leaderContract.methods>;
   /** Returns the node that should currently be the leader. */
   readonly findLeader: () => string;
-  /** Whether a node that has this history runs a release that cannot apply corrections. */
-  readonly hasOlderNode: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -165,11 +163,7 @@ export class EmbeddedStore implements HistoryStore {
    * device.
    */
   async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
-    const { hasOlderNode, streams, client } = this.#parts;
-    if (hasOlderNode()) {
-      const text = `a node of an earlier release has history ${streams.history}: upgrade all nodes first`;
-      throw new ClusterError('incompatible', text, { ran: false });
-    }
+    const { client } = this.#parts;
     await this.#call(
       cancel,
       (leader) => leader.rewrite(rewrite, cancel),

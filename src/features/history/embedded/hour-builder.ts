@@ -62,13 +62,15 @@ export class HourBuilder {
     for (const part of [before, after]) await this.#addBlock(part.filter(({ timesMs }) => timesMs.length > 0));
   }
 
-  /**
-   * Resolves with the block, or `undefined` if there are no readings. `useShortForm` allows a smaller encoding of hours
-   * with few readings, which older releases cannot read.
-   */
-  async finish(useShortForm = false): Promise<Uint8Array | undefined> {
-    const block = this.#blocks.length > 1 ? await this.#merge() : this.#blocks[0];
-    return block !== undefined && useShortForm ? finishWithPauses(shortenHours(block), this.#pause) : block;
+  /** Resolves with the block, or `undefined` if there are no readings. */
+  async finish(): Promise<Uint8Array | undefined> {
+    return this.#blocks.length > 1 ? this.#merge() : this.#blocks[0];
+  }
+
+  /** Like `finish`, but takes the time to choose the smallest encoding. */
+  async finishForStorage(): Promise<Uint8Array | undefined> {
+    const block = await this.finish();
+    return block && finishWithPauses(shortenHours(block), this.#pause);
   }
 
   #merge(): Promise<Uint8Array> {

@@ -27,10 +27,7 @@ export const leaderContract = defineService('scalebus.history-keeper', {
     catchUp: call<{ readonly fromMs: number; readonly toMs: number }, StoreCompleteness>({ idempotent: true }),
     compact: call({ idempotent: true }),
     rewrite: call<Rewrite>({ idempotent: true }),
-    /**
-     * Returns the free space on the called node's own disk, or `undefined` if its storage is not a data directory. The
-     * name stays for nodes of earlier releases.
-     */
+    /** Returns the free space on the called node's own disk, or `undefined` if its storage is not a data directory. */
     readRoom: call<undefined, DiskHeadroom | undefined>({ idempotent: true }),
     /**
      * Reserves memory for the names of new devices before a write, and returns the reason if there is not enough. A

@@ -35,8 +35,6 @@ export interface LeaderParts extends HistoryRetention {
   readonly eventToRows: (event: RecordedEvent, times: TimestampAssigner) => EventRows;
   /** Reads the free disk space of the nodes that have the streams. Nodes that do not respond are omitted. */
   readonly readFreeSpace: () => Promise<readonly NodeHeadroom[]>;
-  /** Whether a node of an earlier release could become the leader of this history. */
-  readonly expectsOlderNode: () => boolean;
   readonly partitionAt: (index: number) => OtherPartition;
   readonly sizes: StoreSizes;
   readonly clock: Clock;

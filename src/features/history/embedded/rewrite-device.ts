@@ -152,8 +152,7 @@ export class DeviceRewriter {
     for await (const columns of this.#readReadings(day, 'young')) {
       await this.#writerFor('readings', 'young', rank + 1).addRows(key, readingsShape, columns);
     }
-    const bytes = await (builder?.finish(this.#parts.mayUseShortForm) ??
-      this.#mergeStoredSummaries(storedSummaries, overlapsDeletion));
+    const bytes = await (builder?.finishForStorage() ?? this.#mergeStoredSummaries(storedSummaries, overlapsDeletion));
     if (bytes !== undefined) {
       const times = { firstMs: day * dayMs, lastMs: (day + 1) * dayMs - 1 };
       await this.#writerFor('hours', 'hours', rewrittenRank).add({ ...key, ...times, bytes });

@@ -18,7 +18,6 @@ import { readHeadrooms } from './read-headrooms.ts';
 import { createStoreMetrics } from './store-metrics.ts';
 import { findStoreSizes, fitToInbox, toPartitionSizes } from './store-sizes.ts';
 import { watchInbox } from './watch-inbox.ts';
-import { watchOlderNodes } from './legacy-leaders.ts';
 
 /** An embedded history, or one partition of it, that is running on this node. */
 export interface RunningEmbeddedStore {
@@ -62,7 +61,6 @@ async function start(
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(leaderContract);
-  const olderNodes = watchOlderNodes(host, instanceId);
   // An absence is a period in which the resource that defines the history did not exist.
   const listAbsences = (): readonly Absence[] =>
     dataOwnersOf(host).resources?.listAbsences(`history/${settings.name}`) ?? [];
@@ -73,7 +71,6 @@ async function start(
     keepSummariesMs,
     findRetentionWithGrace: settings.findRetentionWithGrace,
     eventToRows: take,
-    expectsOlderNode: olderNodes.isExpected,
     readFreeSpace: () => readHeadrooms(host, streams, client),
     partitionAt: (index) => must(partition, 'a partition').partitionAt(index),
     sizes: toPartitionSizes(fitToInbox(sizes, inboxBytesMax), partitionCount),
@@ -100,9 +97,8 @@ async function start(
     if (log === undefined || findLeader() !== host.name) return [];
     return [{ kind: 'history', name: instanceId, ...findLogLag(log, supervisor.leader?.position ?? log.first, clock) }];
   });
-  const parts = { self: host.name, streams, supervisor, client, findLeader, clock, logger };
   return {
-    store: new EmbeddedStore({ ...parts, hasOlderNode: olderNodes.isRunning }),
+    store: new EmbeddedStore({ self: host.name, streams, supervisor, client, findLeader, clock, logger }),
     streams,
     trouble: () => supervisor.trouble,
     stop: async (reason) => {
@@ -111,7 +107,6 @@ async function start(
       unwatch();
       removeLagReport();
       watching.unsubscribe();
-      olderNodes.stop();
       registration.stop();
       updateLeadership();
       if (reason !== 'node-stops') supervisor.retire();
@@ -126,8 +121,8 @@ async function start(
 
 /**
  * Returns the node that should lead the history. That is the leader of the inbox, if it serves this history. It may
- * not, because it runs an earlier release or was started without the `history` option. In that case all nodes agree on
- * the first node by name that does.
+ * not, because it was started without the `history` option. In that case all nodes agree on the first node by name
+ * that does.
  */
 function chooseLeader(host: FeatureHost, name: string, inboxLeader: string | undefined): string {
   const nodes = host.clusterParts.rpc.instances(leaderContract).flatMap(({ node, id }) => (id === name ? [node] : []));

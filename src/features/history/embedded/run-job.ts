@@ -41,11 +41,6 @@ export interface JobParts extends WriterParts, HistoryRetention {
   /** Counts late readings that were left out, because only the summaries of their hours still exist. */
   readonly onTooLate: (readings: number) => void;
   /**
-   * Whether the smaller encodings for hours with few readings may be used. False while some node might be unable to
-   * read them.
-   */
-  readonly mayUseShortForm: boolean;
-  /**
    * Makes the history's streams start new files. Resolves with a sequence number for each shelf, from which on no
    * record is in an older file.
    */
@@ -205,7 +200,7 @@ async function writeDay(
   const chunks = mergeReadings(layers, parts);
   // A reference is not possible on a gone day: its summaries also include deleted readings, so the present ones could
   // not be recovered from them.
-  let mayWriteReference = parts.mayUseShortForm && key.day >= parts.view.manifest.goneBeforeDay;
+  let mayWriteReference = key.day >= parts.view.manifest.goneBeforeDay;
   for (let chunk = await chunks.next(); chunk.done !== true; mayWriteReference = false) {
     const columns = chunk.value;
     chunk = await chunks.next();
@@ -217,7 +212,7 @@ async function writeDay(
     await writer?.addRows(key, readingsShape, columns);
     await builder.add(columns);
   }
-  return builder.finish(parts.mayUseShortForm);
+  return builder.finishForStorage();
 }
 
 /** Writes only the late readings, and returns the summaries of all readings. */
@@ -231,7 +226,7 @@ async function writeLate(
     await parts.pause();
   }
   for await (const columns of mergeReadings(all, parts)) await builder.add(columns);
-  return builder.finish(parts.mayUseShortForm);
+  return builder.finishForStorage();
 }
 
 function mergeReadings(layers: readonly Layer<Column>[], { pause }: JobParts): AsyncGenerator<readonly Column[], void> {

@@ -4,7 +4,7 @@ import type { HistoryEntry, HistoryPoint } from '../api.ts';
 import { type Column, columnsToPoints, selectColumns } from '../blocks/columns.ts';
 import { hoursSuffice } from '../blocks/device-summarizer.ts';
 import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreRange, StoreSelection } from '../history-store.ts';
-import { checkMeters, checkScanCost } from '../machine/query-cost.ts';
+import { checkScanCost } from '../machine/query-cost.ts';
 import { toBatches, toSummaryBatches } from './batches.ts';
 import { type Layer, mergeLayers, rowsToLayer } from './layers.ts';
 import { HourBuilder } from './hour-builder.ts';
@@ -55,12 +55,6 @@ export class StoreReader {
   }
 
   async *summarize(query: StoreQuery): AsyncGenerator<readonly DeviceSummaries[], void> {
-    // `costFactor` scales the share of one partition up to the whole query, to which the limits apply.
-    const devicesPerGroup = Math.min(Math.round(query.devices.length * (query.costFactor ?? 1)), groupDevicesMax);
-    // `increase` keeps the last value of each property in memory, so their number is limited.
-    if (query.aggregates.includes('increase')) {
-      checkMeters(devicesPerGroup * (query.properties?.length ?? 1), devicesPerGroup);
-    }
     const days = await this.#planSummaries(query);
     for (let at = 0; at < query.devices.length; at += groupDevicesMax) {
       const group = new SummaryGroup(query.devices.slice(at, at + groupDevicesMax), query);

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.ts';
 import { DeviceSummarizer } from '../blocks/device-summarizer.ts';
 import type { DeviceSummaries, StoreQuery } from '../history-store.ts';
-import { checkMeters, historyLimits } from '../machine/query-cost.ts';
+import { historyLimits } from '../machine/query-cost.ts';
 
 /**
  * Number of buffered summaries at which they are passed on, about a megabyte. Every minor garbage collection copies
@@ -42,10 +42,7 @@ export class SummaryGroup {
     };
   }
 
-  /**
-   * Removes and returns the buffered summaries. Throws `too-large` if there are more than a result may have values, or
-   * if the group has too many meters (properties whose last value is remembered for `increase`).
-   */
+  /** Removes and returns the buffered summaries. Throws `too-large` if there are more than a result may have values. */
   take(): readonly DeviceSummaries[] {
     const { valuesMax } = historyLimits;
     if (this.#buffered > valuesMax) {
@@ -53,13 +50,10 @@ export class SummaryGroup {
       throw new ClusterError('too-large', `the query needs more than ${valuesMax} values at one time: ${hint}`);
     }
     const items: DeviceSummaries[] = [];
-    let meters = 0;
     for (const summarizer of this.summarizers) {
       if (summarizer.summaries > 0) for (const item of summarizer.take()) items.push(item);
-      meters += summarizer.meters;
     }
     this.#buffered = 0;
-    checkMeters(meters, this.devices.length);
     return items;
   }
 }

@@ -19,8 +19,6 @@ export const historyLimits = {
   valuesMax: 1_000_000,
   /** Bytes of readings and hourly summaries that the embedded store reads. */
   scanBytesMax: 268_435_456,
-  /** Properties whose last number the embedded store tracks for `increase`, in one group of devices. */
-  metersMax: 1_000_000,
   /**
    * Single readings that are read for time-weighted aggregates and percentiles. Beyond the limit, summaries give an
    * estimate, and the result has a note.
@@ -79,15 +77,6 @@ export function checkStringLength(length: number): void {
     'too-large',
     `the strings in the response have more than ${textLengthMax} characters: ${remedy}`,
   );
-}
-
-/** Throws `too-large` if `increase` has to track too many meters at the same time. */
-export function checkMeters(meters: number, devices: number): void {
-  const { metersMax } = historyLimits;
-  if (meters <= metersMax) return;
-  const size = `at least ${meters} meters of ${devices} devices at one time, and the limit is ${metersMax}`;
-  const remedy = `select fewer properties, at most ${Math.floor(metersMax / devices)} for each device, or fewer devices`;
-  throw new ClusterError('too-large', `\`increase\` needs ${size}: ${remedy}`);
 }
 
 /** Throws `too-large` if percentiles need too many readings. */

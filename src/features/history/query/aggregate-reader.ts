@@ -45,7 +45,7 @@ const batchDevicesMax = 1024;
  * Reads the data of one aggregate query from the stores of the histories, and adds it to a `QueryResultBuilder`.
  * `HistoryQueries` creates one per query. A series is one property of one device, and a summary has the statistics of
  * its readings in one period (time bucket). The reader requests only summaries and readings, so all stores give the
- * same results, including those on nodes of an earlier release.
+ * same results.
  *
  * Aggregates that follow from the summary of a period are streamed straight into the builder. For the others, and for
  * filling gaps, it processes the devices in batches that fit into memory:

@@ -68,8 +68,6 @@ export interface HistoryQueriesDeps extends Pick<QueryContext, 'listDirectory' |
   readonly clock: Clock;
   readonly stores: HistoryStores;
   readonly findModel?: (product: string) => ProductModel | undefined;
-  /** Returns the notes that currently apply to all histories. */
-  readonly findClusterNotes?: () => readonly string[];
 }
 
 /**
@@ -322,7 +320,7 @@ export class HistoryQueries {
       await this.#yield();
       if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the result');
     };
-    return { ...this.#deps, cancel, pause, notes: new Set(this.#deps.findClusterNotes?.()), promised: new Map() };
+    return { ...this.#deps, cancel, pause, notes: new Set(), promised: new Map() };
   }
 
   async #prepare(request: RangeRequest, cancel: CancelToken, options: PrepareOptions): Promise<PreparedQuery> {

@@ -317,6 +317,15 @@ describe('the device directory', () => {
     assert.equal(readHeader(bytes).holderHash, hashHolder('n1', 7));
     assert.throws(() => wire.readRecord(Uint8Array.of(2)), { code: 'incompatible' });
   });
+
+  it('takes the time of the last message from the version of a claim that has none', () => {
+    const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
+    const claim = { state: 'online', node: 'n1', epoch: 1, version: 7000, sinceMs: 1, untilMs: 60 } as const;
+    const times = [claim, { ...claim, heardMs: 5 }].map(
+      (stored) => wire.readRecord(wire.writeRecord('p/a', { revision: 1, claim: stored })).claim?.heardMs,
+    );
+    assert.deepEqual(times, [7, 5]);
+  });
 });
 
 async function logIn(devices: Devices, user: string, password = 'pw'): Promise<string> {

@@ -91,18 +91,14 @@ describe('the state of a device', () => {
     assert.ok(eventsPerCallbackMax <= 200, `${eventsPerCallbackMax} events in one callback`);
   });
 
-  it('is derived from the events of a node that runs the first release', async () => {
-    const { cluster, node, devices } = await startFleet();
+  it('does not change for an online event that a program publishes', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
     const seen = watchStates(node);
-    const { bus } = await cluster.settle(cluster.start('old'));
-    bus.respond('/device/p/a/command/*', () => 'done');
-    await cluster.pass(500);
-    bus.publish('/device/p/a/online', { product: 'p', device: 'a', node: 'old', clientId: 'c' });
-    await cluster.until(() => seen.length === 1);
-    assert.deepEqual(await cluster.settle(devices.command('p/a', 'fan')), { status: 'replied', output: 'done' });
-    cluster.kill('old', 'reset');
-    await cluster.until(() => seen.length === 2);
-    assert.deepEqual(seen, ['p/a online', 'p/a offline node-lost']);
+    fleet.connect('n2', 'p/a').subscribe();
+    await cluster.pass(2000);
+    node.bus.publish('/device/p/a/online', { product: 'p', device: 'a', node: node.name, clientId: 'c' });
+    await cluster.pass(2000);
+    assert.deepEqual([seen, (await cluster.settle(devices.get('p/a'))).node], [['p/a online'], 'n2']);
   });
 
   it('is offline for the other side of a partition, until it heals @slow', async () => {

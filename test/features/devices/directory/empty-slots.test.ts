@@ -62,18 +62,6 @@ describe('the work of the device directory for empty slots', () => {
     assert.equal(lists.callCount(), 1);
   });
 
-  it('gives the same results if the nodes respond for all their slots, as those of 0.3.0 do', async () => {
-    const site = await startSite();
-    for (const name of nodes) {
-      const { queries } = await loadDevices(site.cluster.node(name));
-      const [listOwned, countOwned] = [queries.listOwned.bind(queries), queries.countOwned.bind(queries)];
-      queries.listOwned = ({ slots: _slots, ...input }) => listOwned(input);
-      queries.countOwned = ({ slots: _slots, ...filter }) => countOwned(filter);
-    }
-    site.cluster.kill('n3', 'reset');
-    await countSlotQueries(site);
-  });
-
   it('is no sweep after a failover, but their bytes are released', async () => {
     const { cluster, node } = await startSite();
     const { records } = await loadDevices(node);

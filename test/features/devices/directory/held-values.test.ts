@@ -18,6 +18,7 @@ describe('the backup of latest values', () => {
       stored: [],
       round: 1,
       endsEarlier: false,
+      skipsSync: false,
     };
     await held.hold(round);
     await held.stop([]);

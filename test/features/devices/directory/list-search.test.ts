@@ -78,12 +78,12 @@ describe('the search of a node for a page of devices', function search() {
         .filter((name) => name.startsWith('p-2/'))
         .map((name) => Thing.connect(fleet, 'n1', name, pickRandom(random, ['obey', 'refuse'] as const)));
       for (const thing of things) thing.publish('report', { on: 0 });
-      const ofOldNode = (await loadDevices(cluster.node('n2'))).queries;
+      const failing = (await loadDevices(cluster.node('n2'))).queries;
       for (let round = 0; round < 6; round += 1) {
         await cluster.settle(devices.want(pickRandom(random, ['p-2/*', 'site=1', 'site=10']), { on: round }));
         things.pop()?.close('lost');
         await cluster.pass(3000);
-        if (round === 4) mock.method(ofOldNode, 'listOwned', () => Promise.reject(new Error('unknown method')));
+        if (round === 4) mock.method(failing, 'listOwned', () => Promise.reject(new Error('no response')));
         const infos = await cluster.settle(readAll(devices, known));
         const queries = Array.from({ length: 20 }, () => ({ ...drawQuery(random), limit: 1 + random.below(40) }));
         for (const { limit, ...query } of queries) {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.ts';
 import { type SimDevice, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { beginDiskOutage } from '../../../testing/scenarios/storage/disk-outages.ts';
@@ -153,20 +152,6 @@ describe('the log of latest values', function () {
         assert.deepEqual(await read('one', 'early'), [{ level: 100 }, { level: 1 }]);
       });
     }
-  }
-
-  for (const fault of ['full', 'hanging'] as const) {
-    it(`does not make a node of 98126cf8 wait for a backup whose disk is ${fault} @slow`, async () => {
-      await begin();
-      const repair = beginDiskOutage(cluster.disk('b'), fault, cluster.simulator.random);
-      await cluster.pass(6000);
-      const { rpc, name, epoch } = cluster.node('c');
-      const contract = defineService('scalebus.device-values', { version: '1.0.0', methods: { hold: call<object>() } });
-      const news = [{ name: 'p/one', activity: { values: [['level', 1, 7]], log: [] } }];
-      const round = { node: name, epoch, news, stored: [], round: 1, endsEarlier: true };
-      await assert.doesNotReject(cluster.settle(rpc.client(contract).hold(round, { node: 'b', timeoutMs: 1000 })));
-      repair();
-    });
   }
 
   it('lets its node start even if it is corrupt @slow', async () => {

@@ -36,7 +36,7 @@ describe('the notes of secrets', () => {
     assert.throws(() => change(twice, use('b'), use('b'), issue('c')), /secret of its own/);
   });
 
-  it('take into account what an older node did: a login, or a new password', () => {
+  it('take into account a login or a new password that has left the note unchanged', () => {
     const secrets = change({}, issue('a'));
     assert.equal(findProvisioningRefusal({ entry: { secrets } }), undefined);
     assert.match(findProvisioningRefusal({ entry: { secrets }, claim: { version: 5 } }) ?? '', /of its own/);

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
-import { holderContract } from '../../../../src/features/devices/directory/holders.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
 import type { ResourceSource } from '../../../../src/state/resources/api.ts';
 import { resources } from '../../../../src/state/resources/feature.ts';
@@ -154,17 +153,12 @@ describe('the rotation of a secret', function suite() {
     assert.deepEqual(changes, ['secrets.password']);
   });
 
-  it('is rejected for a device without that secret, and while a node runs an earlier release', async () => {
+  it('is rejected for a device without that secret, and with too long an overlap', async () => {
     const site = await openSite();
     const { devices } = site.node('a');
     await put(site, 'p/d', { secrets: { password: 'old' } });
     await assert.rejects(site.load(devices.rotate('p/d', { name: 'accessToken' })), { code: 'not-found' });
     await assert.rejects(site.load(devices.rotate('p/d', { overlap: '2000d' })), { code: 'invalid-options' });
-    const unused = (): never => assert.fail('no call');
-    const handlers = Object.fromEntries(Object.keys(holderContract.methods).map((name) => [name, unused]));
-    (await site.add('b', { logger: false })).rpc.register(holderContract, handlers as never, { id: 'node' });
-    await site.pass(1000);
-    await assert.rejects(site.load(devices.rotate('p/d')), { code: 'incompatible' });
   });
 
   it('of a product updates its resource, and the old secret expires on time', async () => {

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
 import { must } from '../../../../src/base/assert.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { loadBridges } from '../../../../src/features/bridges/load-bridges.ts';
@@ -395,25 +394,5 @@ describe('a removal that the database of a history rejects @slow', function refu
     plant.isRefusing = false;
     await plant.awaitRows(`${'a/1=zzz,'.repeat(count)}a/2=3`);
     assert.equal(plant.losses, '');
-  });
-
-  it('stays in the queue while a node runs bridges of an earlier release', async () => {
-    const plant = await Plant.open();
-    plant.isRefusing = false;
-    await plant.awaitRows('');
-    await plant.pass(5000);
-    const earlier = defineService('scalebus.bridge-peers', {
-      version: '1.0.0',
-      methods: { skip: call<void, number>() },
-    });
-    const registration = hostOf(plant.any).rpc.register(earlier, { skip: () => 0 }, { id: 'other' });
-    plant.isRefusing = true;
-    await plant.remove();
-    await plant.write('a/1', 60_000, 2);
-    assert.equal(await plant.countQueued(), 2);
-    registration.stop();
-    assert.equal(await plant.countQueued(), 0);
-    plant.isRefusing = false;
-    await plant.awaitRows('a/1=2');
   });
 });

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { HeadroomGuard } from '../../../../src/features/history/embedded/headroom-guard.ts';
-import { leaderContract } from '../../../../src/features/history/embedded/leader-contract.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 function createGuard(disk: { spareBytes: number }): HeadroomGuard {
@@ -11,10 +10,6 @@ function createGuard(disk: { spareBytes: number }): HeadroomGuard {
 }
 
 describe('the headroom guard of a leader', () => {
-  it('calls other nodes by the method names that release 98126cf8 serves', () => {
-    assert.ok(Object.hasOwn(leaderContract.methods, 'readRoom'));
-  });
-
   it('grants space to one job at a time if there is not enough for both', async () => {
     const headroom = createGuard({ spareBytes: 100 });
     const [first, small] = [await headroom.claim(60), await headroom.claim(30)];

@@ -4,7 +4,6 @@ import { dayMs } from '../../../../src/features/history/embedded/machine/manifes
 import { SummaryGroup } from '../../../../src/features/history/embedded/summary-group.ts';
 import { neverCancelled } from '../../../testing/scenarios/history/sim-history.ts';
 import { askStore } from '../query-store.ts';
-import { collect } from '../store-contract.ts';
 import { allTimes, LoneHistory } from './lone-history.ts';
 
 describe('a group of devices in a query', () => {
@@ -20,13 +19,6 @@ describe('a group of devices in a query', () => {
     const range = { fromMs: history.todayMs, toMs: history.todayMs + 3 * dayMs };
     const items = await history.summaries(devices, range, startsMs);
     assert.ok(items.every(({ summaries }) => summaries.length < startsMs.length));
-    // Nodes of release 98126cf8 count on from this number.
-    for (const {
-      periods: [first = 0],
-      numberBefore,
-    } of items) {
-      assert.equal(numberBefore, first === 0 ? undefined : first - 1);
-    }
     const question = { devices, ...range, startsMs, nowMs: range.toMs, isGrouped: true };
     const { series } = await history.cluster.settle(
       askStore(history.store, { ...question, aggregates: ['count', 'increase'] }),
@@ -44,35 +36,6 @@ describe('a group of devices in a query', () => {
     assert.equal(group.take().length, 1);
     group.count(1_000_001);
     assert.throws(() => group.take(), { code: 'too-large', message: /select fewer properties/ });
-  });
-
-  it('rejects more than a million meters as soon as it finds them, but never exactly a million', () => {
-    const query = { devices: ['a/1', 'a/2'], fromMs: 0, toMs: 1, properties: undefined, startsMs: [0] };
-    const group = new SummaryGroup(query.devices, { ...query, aggregates: ['increase'] });
-    // Real ones would take seconds.
-    Object.defineProperty(group.summarizers[0], 'meters', { value: 999_999 });
-    const add = (property: string): number => {
-      must(group.summarizers[1], 'a device').addReadings([{ property, timesMs: [0], values: [1] }]);
-      group.count(1);
-      return group.take().length;
-    };
-    assert.deepEqual([add('one'), add('one')], [1, 1]);
-    assert.throws(() => add('other'), { code: 'too-large', message: /1000001 meters.*select fewer properties/ });
-  });
-
-  it('rejects too many named meters before it reads a page', async () => {
-    const history = await new LoneHistory().start();
-    await history.write({ device: 'a/0', timeMs: history.todayMs, properties: { p0: 1 } });
-    await history.compact();
-    const devices = Array.from({ length: 2000 }, (_, at) => `a/${at}`).toSorted();
-    const ask = (count: number, aggregate: 'increase' | 'sum'): Promise<unknown[]> => {
-      const properties = Array.from({ length: count }, (_, at) => `p${at}`);
-      const query = { ...allTimes, devices, properties, startsMs: [0], aggregates: [aggregate] };
-      return history.cluster.settle(collect(history.store.summarize(query, neverCancelled)));
-    };
-    await assert.rejects(ask(977, 'increase'), { code: 'too-large', message: /at most 976 for each device/ });
-    assert.equal(history.counts.of('read_bytes_total'), 0);
-    assert.deepEqual([(await ask(976, 'increase')).length, (await ask(977, 'sum')).length], [1, 1]);
   });
 
   it('keeps each batch far below the message size limit, even with long strings in short periods @slow', async () => {

@@ -158,7 +158,7 @@ for (const [title, options, others] of [
     it('records the account that sent a command by a request', async () => {
       await connect('root', 'c3');
       await site.plant.pass(3000);
-      const headers = { wait: 'sent', 'scalebus-user': 'ann', 'scalebus-noted': '' };
+      const headers = { wait: 'sent', 'scalebus-user': 'ann' };
       await site.relay('root', 'node/request', { topic: '/device/boiler/c3/command/now', headers });
       await site.plant.pass(500);
       const entries = await timeline('root', 'kind=command&device=boiler/c3');
@@ -219,7 +219,6 @@ describe('a cluster without a history @slow', () => {
 });
 
 describe('an internal event for the history', () => {
-  // A node of an earlier release would give it to every subscriber.
   it('is not sent to a node whose patterns do not name it explicitly', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     const [a, b, c] = await cluster.settle(Promise.all(['a', 'b', 'c'].map((name) => cluster.start(name))));

@@ -31,7 +31,7 @@ export type ReportOrder = readonly [
 export interface OrderedValues {
   readonly properties: Readonly<Record<string, unknown>>;
   readonly timesMs: Readonly<Record<string, number>>;
-  /** Order of each property. Missing in the response of a node of an earlier release. */
+  /** Order of each property. Present if the read has requested it (`withOrders`). */
   readonly orders?: readonly (readonly [name: string, order: ReportOrder])[];
   /** For each property that is now `null`, its previous number or string. */
   readonly replaced?: readonly (readonly [name: string, timeMs: number, value: unknown, order: ReportOrder])[];

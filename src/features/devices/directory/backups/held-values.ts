@@ -12,19 +12,19 @@ import type { SavedValues } from './saved-values.ts';
 import type { ValueLog } from './value-log.ts';
 
 /** A message from a node to its backup. */
-export interface BackupUpdates<Updates = EncodedUpdates> {
+export interface BackupUpdates {
   readonly node: string;
   readonly epoch: number;
   /** The new updates. Each replaces the earlier one of its device. */
-  readonly news: Updates;
+  readonly news: EncodedUpdates;
   /** Devices whose records are now up to date, so that the backup can drop them. */
   readonly stored: readonly string[];
   /** Increases with each attempt of the sender. */
   readonly round: number;
   /** True if all updates from earlier rounds can be dropped. */
   readonly endsEarlier: boolean;
-  /** True if the response need not wait for a disk sync. An earlier release never waits. */
-  readonly skipsSync?: boolean;
+  /** True if the response need not wait for a disk sync. */
+  readonly skipsSync: boolean;
 }
 
 /** Updates that may still be missing from their records, by device name. */
@@ -119,7 +119,7 @@ export class HeldValues {
     // If the sender is already gone, no later membership change would trigger the adoption of its updates.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
     if (updates.names.length + dropped.length === 0) return;
-    if (skipsSync !== true) {
+    if (!skipsSync) {
       await this.#log.add(held.updates, dropped, updates.bytes);
       return;
     }

@@ -5,7 +5,6 @@ import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.ts';
 import { Pending } from '../../../../base/pending.ts';
 import { AdaptiveTimeout } from '../../../../base/time/adaptive-timeout.ts';
 import { endsInTime, type Listen, sleep, within } from '../../../../base/time/waiting.ts';
-import { byMethod, findCapable } from '../../../../host/capabilities.ts';
 import type { ZoneOf } from '../../../../host/zones.ts';
 import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.ts';
 import type { Sinks } from '../../../../state/sinks/api.ts';
@@ -33,15 +32,14 @@ export interface BackupDeps {
   readonly degraded: Pick<DegradedNodes, 'list'>;
   readonly membership: Pick<Membership, 'findMember'>;
   readonly zoneOf: ZoneOf;
-  /** Whether all nodes of the directory support checkpoints. */
-  readonly allHaveCheckpoints: () => boolean;
+  /** Whether all nodes of the directory have `copies`. */
+  readonly allLogValues: () => boolean;
 }
 
-const backupContract = defineService('scalebus.device-values', {
+/** The service through which a node with `copies` holds the latest values of other nodes. */
+export const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
   methods: {
-    /** Unencoded form of `holdEncoded`, and the only one that earlier releases support. */
-    hold: call<BackupUpdates<readonly DirectoryUpdate[]>>(),
     holdEncoded: call<BackupUpdates>(),
     activity: call<DeviceMarks & { readonly name: string }, Activity>(),
     /**
@@ -70,10 +68,11 @@ const orderCacheMs = 1000;
  * The content of one call: the new updates, and the names of the devices whose records are now up to date, so that the
  * backup can drop them.
  */
-type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'> & {
+interface Changes extends Pick<BackupUpdates, 'stored'> {
+  readonly news: readonly DirectoryUpdate[];
   /** Cached encoding of `news`, set by the first call that needs it. */
   encoded?: EncodedUpdates;
-};
+}
 
 /**
  * The calls that a round makes to each backup: their number, and `get`, which returns the content of one by its index.
@@ -85,9 +84,9 @@ interface Batches {
   readonly get: (at: number) => Changes;
 }
 
-/** The order of the possible backups, and whether all nodes of the directory support checkpoints. */
+/** The order of the possible backups, and whether all nodes of the directory have `copies`. */
 interface CachedOrder extends BackupOrder {
-  readonly allHaveCheckpoints: boolean;
+  readonly allLogValues: boolean;
   readonly untilMs: number;
 }
 
@@ -122,8 +121,7 @@ export class ValueBackups {
   hasBackup = false;
   /**
    * True if the values may stay out of their records until the next checkpoint. That needs a backup in another zone or
-   * on another host if the cluster has one, no degraded node, and support for checkpoints on all nodes of the
-   * directory.
+   * on another host if the cluster has one, no degraded node, and `copies` on all nodes of the directory.
    */
   canAwaitCheckpoint = false;
   /** The values that this node holds as a backup. */
@@ -133,7 +131,7 @@ export class ValueBackups {
   readonly #durablePublisher: BackupDeps['durablePublisher'];
   readonly #degraded: BackupDeps['degraded'];
   readonly #locate: (name: string) => NodeLocation;
-  readonly #allHaveCheckpoints: () => boolean;
+  readonly #allLogValues: () => boolean;
   readonly #client;
   readonly #unstored: UnstoredUpdates;
   readonly #avoidedUntil = new Map<string, number>();
@@ -185,15 +183,13 @@ export class ValueBackups {
       zone: zoneOf(name),
       host: findAddress(membership.findMember(name)?.address ?? '')?.host,
     });
-    this.#allHaveCheckpoints = deps.allHaveCheckpoints;
+    this.#allLogValues = deps.allLogValues;
     this.#client = rpc.client(backupContract);
     this.held = held;
     this.#unstored = unstored;
     rpc.register(
       backupContract,
       {
-        // An earlier release times out after a second and has no log of its own, so it must not wait for this disk.
-        hold: (message) => held.hold({ ...message, news: encodeUpdates(held.wire, message.news), skipsSync: true }),
         holdEncoded: (message) => held.hold(message),
         activity: (requested) => held.activityOf(requested.name, requested),
         replace: (node) => this.#replace(node),
@@ -233,10 +229,7 @@ export class ValueBackups {
     const localActivity = this.held.activityOf(name, query);
     const responses = this.#rpc
       .instances(backupContract)
-      .filter(
-        ({ node, service }) =>
-          node !== this.#context.self.name && node !== skippedNode && 'activity' in service.methods,
-      )
+      .filter(({ node }) => node !== this.#context.self.name && node !== skippedNode)
       .map(({ node }) =>
         this.#client.activity(query, { node, timeoutMs: responseTimeoutMs }).catch((error: unknown) => {
           reportRetry(this.#context, error);
@@ -251,8 +244,8 @@ export class ValueBackups {
    * far cheaper than writing them to the records. Only what is left after that is written. Never rejects.
    */
   async handOver(giveUp: Listen): Promise<void> {
-    const capable = findCapable(this.#rpc.instances(backupContract), byMethod('replace'));
-    const senders = this.held.listSenders().filter(({ node }) => capable.includes(node));
+    const running = new Set(this.#rpc.instances(backupContract).map(({ node }) => node));
+    const senders = this.held.listSenders().filter(({ node }) => running.has(node));
     await Promise.all(senders.map((sender) => this.#requestReplacement(sender)));
     await this.held.storeAll(giveUp);
   }
@@ -415,15 +408,11 @@ export class ValueBackups {
   /** Sends one batch to a node. With `endsEarlier`, the node drops everything that it holds from earlier rounds. */
   #call({ node, skipsSync, timeoutMs }: Request, updates: Changes, endsEarlier: boolean): Promise<void> {
     const { self, clock } = this.#context;
-    const { news, stored } = updates;
+    const news = (updates.encoded ??= encodeUpdates(this.held.wire, updates.news));
+    const { stored } = updates;
     const message = { node: self.name, epoch: self.epoch, news, stored, round: this.#attempt, endsEarlier, skipsSync };
-    const isEarlierRelease = this.#rpc
-      .instances(backupContract)
-      .some((one) => one.node === node && !('holdEncoded' in one.service.methods));
-    if (isEarlierRelease) return this.#client.hold(message, { node, timeoutMs });
-    const encoded = { ...message, news: (updates.encoded ??= encodeUpdates(this.held.wire, news)) };
-    if (node !== self.name) return this.#client.holdEncoded(encoded, { node, timeoutMs });
-    return within(clock, timeoutMs, this.held.hold(encoded), 'no sync of latest values');
+    if (node !== self.name) return this.#client.holdEncoded(message, { node, timeoutMs });
+    return within(clock, timeoutMs, this.held.hold(message), 'no sync of latest values');
   }
 
   async #sendTo(request: Request, { calls, hasAllValues: isWhole, get }: Batches): Promise<boolean> {
@@ -466,11 +455,11 @@ export class ValueBackups {
     return this.#rpc.instances(backupContract).flatMap(({ node }) => (node === this.#context.self.name ? [] : [node]));
   }
 
-  #allowsCheckpoints({ distant, allHaveCheckpoints }: CachedOrder, backups: readonly string[]): boolean {
+  #allowsCheckpoints({ distant, allLogValues }: CachedOrder, backups: readonly string[]): boolean {
     const isDistant = distant.length === 0 || backups.some((node) => distant.includes(node));
     // A slow disk is only measured while it is written to. Without the writes of records it would soon count as healthy
     // again, become a backup, and delay reports.
-    return isDistant && allHaveCheckpoints && this.#degraded.list().length === 0;
+    return isDistant && allLogValues && this.#degraded.list().length === 0;
   }
 
   #findOrder(): CachedOrder {
@@ -480,7 +469,7 @@ export class ValueBackups {
     if (hasSameNodes && nowMs < cached.untilMs) return cached;
     return (this.#cachedOrder = {
       ...orderBackups(this.#locate(self.name), others.map(this.#locate)),
-      allHaveCheckpoints: this.#allHaveCheckpoints(),
+      allLogValues: this.#allLogValues(),
       untilMs: nowMs + orderCacheMs,
     });
   }

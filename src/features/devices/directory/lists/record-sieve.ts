@@ -68,10 +68,7 @@ export class RecordSieve {
   #work: number;
 
   constructor(query: ScopedQuery) {
-    const { labels = {}, scope = ['*'], parent, state, wanted, search } = query;
-    // For compatibility with earlier releases, a query that filters by desired state has its list of devices in
-    // `withWanted`.
-    const { devices } = query.withWanted ?? query;
+    const { labels = {}, scope = ['*'], parent, state, wanted, search, devices } = query;
     const names = scope.filter((selector) => !isLabelSelector(selector));
     this.query = query;
     this.prefix = findPrefix(query);

@@ -87,8 +87,7 @@ export class CommandQueue {
   async cancel(name: string, id: string): Promise<void> {
     const command = this.#records.read(name).kept?.find((one) => one.id === id);
     if (command === undefined) return;
-    // Also let it expire (`untilMs: 0`), because an owner of an earlier release does not know `isCancelled`.
-    if (command.isSending === true) await this.#updateCommand(name, command, { isCancelled: true, untilMs: 0 });
+    if (command.isSending === true) await this.#updateCommand(name, command, { isCancelled: true });
     else await this.#finishCommand(name, command, cancelled);
     this.wake(name);
   }

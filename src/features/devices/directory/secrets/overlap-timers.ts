@@ -61,10 +61,7 @@ export class OverlapTimers {
   }
 }
 
-/**
- * Returns the key of an overlap. It is not a valid device name, so an older node that mistakes it for one revokes no
- * login.
- */
+/** Returns the key of an overlap. It is not a valid device name, so it never replaces the revocation of a device. */
 export function overlapToKey({ device, sinceMs }: DeviceOverlap): string {
   return `\0${sinceMs} ${device}`;
 }

@@ -173,7 +173,7 @@ function findUse(
     return { kind: 'command', part: attribute, convert: values.createEncoder(key, attribute) };
   }
   if (key === 'json_attributes_topic') {
-    // Older releases of Zigbee2MQTT give each entity the whole state of the device as its attributes. An empty object
+    // Some versions of Zigbee2MQTT give each entity the whole state of the device as its attributes. An empty object
     // id assigns the value to the device instead of the entity, so that it is stored only once.
     const isWholeState = config[key] === config['state_topic'] && config['json_attributes_template'] === undefined;
     return {

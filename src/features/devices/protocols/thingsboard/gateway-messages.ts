@@ -93,9 +93,9 @@ function readReply(origin: DeviceOrigin, { id, data }: Body): readonly DecodedIt
  * Newer ones send the lists `client` and `shared`. An undefined list of keys selects all attributes.
  */
 function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Body): readonly DecodedItem[] {
-  const legacyKeys = typeof key === 'string' ? [key] : findKeys(keys);
-  const clientKeys = client === true ? legacyKeys : (findKeys(client) ?? []);
-  const sharedKeys = client === false ? legacyKeys : (findKeys(shared) ?? (client === true ? [] : (legacyKeys ?? [])));
+  const plainKeys = typeof key === 'string' ? [key] : findKeys(keys);
+  const clientKeys = client === true ? plainKeys : (findKeys(client) ?? []);
+  const sharedKeys = client === false ? plainKeys : (findKeys(shared) ?? (client === true ? [] : (plainKeys ?? [])));
   const isSingle = (clientKeys?.length ?? Infinity) + (sharedKeys?.length ?? Infinity) === 1;
   const { device, via } = origin;
   return [

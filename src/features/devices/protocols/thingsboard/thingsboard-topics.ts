@@ -27,7 +27,7 @@ export const provisionTopic = '/provision/request';
 
 const deviceBase = 'v1/devices/me';
 
-/** The form of the first release of ThingsBoard, which most devices use. */
+/** The original form of ThingsBoard, which most devices use. */
 export const longForm: TopicForm = {
   telemetry: `${deviceBase}/telemetry`,
   attributes: `${deviceBase}/attributes`,

@@ -299,7 +299,7 @@ export class DeviceMachine {
 
   #requestChunk(part: object): boolean {
     if (this.#state !== 'online') return false;
-    // Subscribe only when needed, because a gateway of an earlier release refuses this filter.
+    // Subscribe only when needed, because most devices never download a file.
     if (!this.#isSubscribedToChunks) this.#effects.subscribe(`${this.name}/answer/#`);
     this.#isSubscribedToChunks = true;
     this.#publish('ask/file', part);

@@ -15,7 +15,7 @@ const add = (record: DeviceRecord, input: unknown): DeviceRecord => ({
   kept: [{ ...command, input }, ...(record.kept ?? [])],
 });
 
-/** As earlier releases read a record. */
+/** Decodes a whole record in one step. */
 const readWhole = (bytes: Uint8Array): unknown => wire.decode(bytes.subarray(18));
 
 function check(value: unknown, added: unknown): void {
