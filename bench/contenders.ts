@@ -56,7 +56,7 @@ const awakeItself: Entry = {
   does: ['rpc', 'bus'],
   ofLimit: 'limit-awake',
   byName: true,
-  settings: 'defaults but awakeMaxUs: 500, so that a process stays awake for the answer to what it sent',
+  settings: 'defaults but awakeMax: 500us, so that a process stays awake for the answer to what it sent',
 };
 const roomyItself: Entry = {
   ...itself,

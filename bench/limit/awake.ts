@@ -1,5 +1,5 @@
 /**
- * Keeps the loop of a bare socket awake for its answer, as `awakeMaxUs` does for ours: a process that is woken for each batch measures
+ * Keeps the loop of a bare socket awake for its answer, as `awakeMax` does for ours: a process that is woken for each batch measures
  * the machine's wake-ups and little else.
  */
 export class Awake {

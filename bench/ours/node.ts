@@ -101,9 +101,9 @@ async function surface(variant = ''): Promise<Required<Surface>> {
 }
 
 /** What a variant sets beside the defaults. */
-const variants: Readonly<Record<string, { readonly compiledShapes?: boolean; readonly awakeMaxUs?: number }>> = {
+const variants: Readonly<Record<string, { readonly compiledShapes?: boolean; readonly awakeMax?: string }>> = {
   msgpackr: { compiledShapes: false },
-  awake: { awakeMaxUs: 500 },
+  awake: { awakeMax: '500us' },
 };
 
 async function startNode({ port, peers, variant }: Setup, name = `node-${port.toString()}`): Promise<Node> {

@@ -2,7 +2,7 @@ import { ClusterError, readField } from './errors.ts';
 
 /**
  * What the nodes along a chain of calls have learned about an error. The marks travel with the error, and leave its
- * code and details as they are, because programs match on those. Earlier releases ignore them.
+ * code and details as they are, because programs match on those.
  */
 export interface ErrorMarks {
   /** The request was not at fault, whatever the code says. The node that set this mark has logged the error. */

@@ -123,10 +123,11 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     ({ traits }) => /--([\w-]+)/.exec(traits.flag ?? '')?.[1],
   );
   for (const [field, heading = 'Options:'] of sorted) {
-    const { flag, about = '' } = field.traits;
+    const { flag, about = '', isOld } = field.traits;
     if (flag === undefined) continue;
     command.optionsGroup(heading);
-    if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, collectRepeated);
+    if (isOld === true) command.addOption(command.createOption(flag).hideHelp());
+    else if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, collectRepeated);
     else command.option(flag, about);
   }
   command.optionsGroup('Options:');

@@ -46,25 +46,21 @@ export interface Traits<In = unknown> {
   readonly defaultValue?: In;
   /** The field must be given. */
   readonly required?: boolean;
-  /** Older names of the field, which are accepted but not documented. */
+  /** Further names of the field, such as those of another product's files. The reference does not list them. */
   readonly aliases?: readonly string[];
   /**
-   * The field is deprecated, and accepted only for old files and programs. Errors and the reference do not suggest it.
+   * The field is accepted only because stored resources or existing files have it. Errors, help and the reference do
+   * not suggest it.
    */
   readonly isOld?: boolean;
-  /**
-   * Which fields of a group are ignored in the options of a program, for backward compatibility: with `'null'`, those
-   * whose value is `null`, and with `'unknown'`, those that are not declared.
-   */
-  readonly forgives?: 'null' | 'unknown';
-  /** The field treats `null` as absent, also in files, for backward compatibility. */
+  /** The field treats `null` as absent, also in files. */
   readonly takesNull?: boolean;
   /**
    * Set for a secret that is a URL. In `?password=${PASSWORD}`, the value of the variable is then percent-encoded, so
    * that a `&` in it does not begin another parameter.
    */
   readonly isUrl?: boolean;
-  /** Rewrites the value before it is read, to support an older form. */
+  /** Rewrites the value before it is read. */
   readonly prepare?: (value: unknown) => unknown;
   /**
    * Describes the accepted values in errors, instead of the kind's own description. For example:

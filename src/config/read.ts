@@ -79,7 +79,7 @@ export function readDocument<F extends Field>(
  */
 export function readValue(field: Field, context: ReadContext): unknown {
   const { prepare } = field.traits;
-  // `prepare` rewrites an older form of the value. A converted field runs it when it reads its inner field.
+  // A converted field runs `prepare` when it reads its inner field.
   if (prepare === undefined || field.form.kind === 'converted') return readForm(field, context);
   return readForm(field, { ...context, value: prepare(context.value) });
 }
@@ -146,8 +146,6 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
   const { options, errors: faults } = context;
   if (!isRecord(context.value)) return recordExpectedError(field, context, 'type');
   const isCode = (options.from ?? 'code') === 'code';
-  // For backward compatibility, a group may let programs pass `null` fields or unknown fields.
-  const ignoredFields = isCode ? field.traits.forgives : undefined;
   const value = isCode ? withInherited(context.value, shape) : context.value;
   const result: Record<string, unknown> = {};
   const keyByFieldName = new Map<string, string>();
@@ -157,14 +155,11 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
     if (key === tag) continue;
     const spelling = findField(shape, key, options);
     if (spelling === undefined) {
-      if (options.allowsUnknown !== true && ignoredFields !== 'unknown') {
-        faults.push(unknownFieldError(shape, key, context));
-      }
+      if (options.allowsUnknown !== true) faults.push(unknownFieldError(shape, key, context));
       continue;
     }
     const part = { ...stepInto({ ...context, value }, key), needsUnit: spelling.needsUnit };
-    const allowsEmpty = [ignoredFields === 'null', isNullAbsent(spelling.field, options)].includes(true);
-    if (part.value === undefined || (part.value === null && allowsEmpty)) continue;
+    if (part.value === undefined || (part.value === null && isNullAbsent(spelling.field, options))) continue;
     const earlierKey = keyByFieldName.get(spelling.name);
     keyByFieldName.set(spelling.name, key);
     if (earlierKey === undefined) result[spelling.name] = readValue(spelling.field, part);

@@ -28,8 +28,8 @@ const decimalCommaWarning = 'this number is a name without a value; write decima
 /** Matches a word or a topic. It excludes addresses, which have a colon, because address fields accept commas. */
 const wordOrTopic = /^(?:[\w-]+|\/[^\s:]*)$/;
 /**
- * Matches the fields `ifInvalid`, `ifUnknown` and `ifUnreachable` of a product (a kind of device). Released versions
- * accept them without a value, although the default may be the opposite of what was meant.
+ * Matches the fields `ifInvalid`, `ifUnknown` and `ifUnreachable` of a product (a kind of device). They are
+ * valid without a value, although the default may be the opposite of what was meant.
  */
 const policyFieldName = /^if[_-]?(?:invalid|unknown|unreachable)$/i;
 /** Matches an amount whose dot may be a thousands separator: many countries write 1095 days as `1.095d`. */

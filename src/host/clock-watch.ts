@@ -12,9 +12,6 @@ import { clockMetrics } from './clock-metrics.ts';
 import { type Concern, healthOf } from './node-health.ts';
 import type { NodeEnvironment } from './environment.ts';
 import type { FeatureHost } from './feature.ts';
-
-/** The capability with which a node announces on its links that it responds to time requests. */
-export const clockCapability = 'clock';
 /** State table in which a node stores the time for its next start. */
 export const clockTable = 'clock';
 
@@ -109,8 +106,8 @@ export class ClockWatch {
    */
   #chooseLinks(): readonly Link[] {
     const chosen = new Map<string, Link>();
-    const capable = this.#cluster?.links.links().filter(({ peer }) => peer.capabilities.has(clockCapability)) ?? [];
-    for (const link of capable.toSorted((left, right) => (left.peer.name < right.peer.name ? -1 : 1))) {
+    const links = this.#cluster?.links.links() ?? [];
+    for (const link of links.toSorted((left, right) => (left.peer.name < right.peer.name ? -1 : 1))) {
       const machine = addressToMachine(link.peer.address);
       const isNewMachine = link.peer.role === 'peer' && machine !== this.#cluster?.machine && !chosen.has(machine);
       if (isNewMachine && chosen.size < machinesMax) chosen.set(machine, link);

@@ -45,7 +45,7 @@ export function identityToTrait({ id, usedHours, renames }: DirectoryIdentity): 
   return `${identityTrait}${id}:${usedHours}:${renames}`;
 }
 
-/** Returns the identity that a peer has announced. Nodes without a data directory and earlier releases have none. */
+/** Returns the identity that a peer has announced. A node without a data directory has none. */
 export function findIdentity(capabilities: Iterable<string>): DirectoryIdentity | undefined {
   const trait = [...capabilities].find((one) => one.startsWith(identityTrait)) ?? '';
   const [, id, usedHours, renames] = /^([^:]+):(\d+):(\d+)/.exec(trait.slice(identityTrait.length)) ?? [];

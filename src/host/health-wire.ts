@@ -3,7 +3,7 @@ import { call } from '../cluster/rpc/contract.ts';
 import type { Notice, RaisedConcern } from './node-health.ts';
 import { defineWire, idempotent } from './operations/wire.ts';
 
-/** Returns the warnings of a node, even without a registry. Earlier releases do not have this method. */
+/** Returns the warnings of a node, even without a registry. */
 export const warningsWire = defineWire(
   { name: 'scalebus.operations', version: '1.0.0' },
   'concerns',

@@ -36,8 +36,8 @@ export interface HostParts {
   /** @internal The links to other nodes. Throws `not-started` before `start()` has resolved. */
   links(): Links<ReleasableView>;
   /**
-   * Registers a module that must stop with the node. `stop` runs after the handlers have ended, or before that with the
-   * option `stopOrder`. It can still publish and call. Newer modules stop before older ones. `stop` MUST be idempotent,
+   * Registers a module that must stop with the node. `stop` runs after the handlers have ended.
+   * It can still publish and call. Newer modules stop before older ones. `stop` MUST be idempotent,
    * and the node waits up to 15 s for it. The returned function unregisters it, for a module that stops before its
    * node.
    */

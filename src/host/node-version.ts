@@ -6,19 +6,17 @@ import { packageVersion } from '../base/version.ts';
 export interface NodeVersion {
   /** The version of scalebus. */
   readonly version: string;
-  /** The commit that the package was built from. Nodes of 0.1.0, and builds from outside a clone, have none. */
+  /** The commit that the package was built from. A build from outside a clone has none. */
   readonly commit?: string;
 }
 
 /** The fields of a service instance that identify its node and version. */
 export type VersionSource = Pick<ServiceInstance, 'node' | 'epoch' | 'tags'>;
 
-/** A service that nodes of every release provide. Its instances carry the tags of their nodes. */
+/** A service that every node provides. Its instances carry the tags of their nodes. */
 export const nodeServiceName = 'scalebus.node';
 
-/**
- * The tag with the version of a node. Earlier releases pass on tags that begin with `host.`, and otherwise ignore them.
- */
+/** The tag with the version of a node. */
 export const versionTag = 'host.scalebus';
 
 /** The tag of a minimal node without features, which is created with the entry point `scalebus/core`. */
@@ -30,14 +28,16 @@ export const ownVersion: NodeVersion = {
   ...(buildCommit !== undefined && { commit: buildCommit }),
 };
 
-/** Formats a version with the commit as Semantic Versioning build metadata, such as `0.2.0+87f39656`. */
+/** Formats a version with the commit as Semantic Versioning build metadata, such as `0.5.0+87f39656`. */
 export function versionToText({ version, commit }: NodeVersion): string {
   return commit === undefined ? version : `${version}+${commit}`;
 }
 
-/** Returns the version of an instance's node. All releases without the tag call themselves 0.1.0. */
+/** Returns the version of an instance's node. Only a simulated node has no tag, and it runs this build. */
 export function readVersion({ tags }: Pick<VersionSource, 'tags'>): NodeVersion {
-  const [version = '', commit] = (tags[versionTag] ?? '0.1.0').split('+');
+  const tag = tags[versionTag];
+  if (tag === undefined) return ownVersion;
+  const [version = '', commit] = tag.split('+');
   return commit === undefined ? { version } : { version, commit };
 }
 

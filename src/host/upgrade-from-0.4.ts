@@ -65,3 +65,12 @@ export function deviceChangeFrom040<Change extends { readonly secrets?: Readonly
   const secrets = marked.map(([name, value]) => [name.slice(1), value.slice('unsealed:'.length)] as const);
   return { ...change, secrets: Object.fromEntries(secrets) };
 }
+
+/** Capabilities in the hello of a member. */
+export const capabilitiesFor040: readonly string[] = [
+  'idempotency-1',
+  'relay',
+  'clock',
+  'group-acks-1',
+  'group-load-1',
+];

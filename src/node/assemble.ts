@@ -15,10 +15,7 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.ts';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.ts';
-import { groupLoadCapability } from '../cluster/bus/lanes/load-reporter.ts';
 import { groupOnlyCapability } from '../cluster/bus/bypass-mark.ts';
-import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.ts';
-import { clockCapability } from '../host/clock-watch.ts';
 import {
   replicationCapability,
   dataDirectoryCapability,
@@ -31,10 +28,8 @@ import {
   settledSessionsCapability,
   partitionsCapability,
 } from '../host/member-traits.ts';
-import { relayCapability } from '../cluster/link/relay.ts';
 import { nodeRowKey, nodeRowValue, placementCapability } from '../host/placement-node-row.ts';
 import { traceCapability } from '../cluster/rpc/call-metadata.ts';
-import { idempotencyCapability } from '../cluster/rpc/idempotency-key.ts';
 import { NodeRpc } from '../cluster/rpc/node-rpc.ts';
 import { SharedTables } from '../cluster/table/shared-tables.ts';
 import { addressToText, isLoopbackHost } from '../base/address.ts';
@@ -50,6 +45,7 @@ import { EarlyConnections } from './guests/early-connections.ts';
 import { type NodePorts, openNodePorts } from './node-ports.ts';
 import { createMembership, type NodeMembership } from './node-membership.ts';
 import type { ResolvedCoreOptions } from './options/core-options.ts';
+import { capabilitiesFor040 } from '../host/upgrade-from-0.4.ts';
 import { StopSteps } from '../host/stop-steps.ts';
 import { announceZone, createZoneOf } from '../host/zones.ts';
 import { startTelemetry } from './telemetry/start-telemetry.ts';
@@ -345,12 +341,8 @@ function createLinks(
         ...parts.codec.capabilities,
         ...capabilitiesOf(createEngine),
         traceCapability,
-        idempotencyCapability,
+        ...capabilitiesFor040,
         placementCapability,
-        relayCapability,
-        clockCapability,
-        groupAcksCapability,
-        groupLoadCapability,
         groupOnlyCapability,
         objectHeadersCapability,
         partitionsCapability,
@@ -368,7 +360,6 @@ function createLinks(
       ...nodeLinkTimes,
       ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),
       linksMax: options.linksMax,
-      refusesOldHello: options.refuseOldHandshake,
       accountKey: (account: string) => options.access.keyOf(account),
       accountPayloadMaxBytes: shareOfHeap('accountPayload', environment.readHeap?.().limitBytes ?? 0),
       ...versionsOf(environment),

@@ -62,7 +62,7 @@ export class AssembledCore<Options extends ResolvedCoreOptions> implements CoreN
   }
 
   get parts(): CoreNode['parts'] {
-    return this.#host.programParts;
+    return this.#host.parts;
   }
 
   get gossip(): CoreNode['gossip'] {

@@ -1,8 +1,10 @@
 import type { Address } from '../base/address.ts';
 import type { Clock } from '../base/clock.ts';
 import { BoundedMap } from '../base/collections/bounded-map.ts';
+import { ClusterError, withoutCode } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { KeyLimit } from '../base/time/rate-limit.ts';
+import { WarningLog } from '../base/warning-log.ts';
 import type { LinkEvent } from '../cluster/link/api.ts';
 import { GuestLinks } from '../cluster/link/guest-links.ts';
 import { guestNamePrefix } from '../cluster/link/hello-message.ts';
@@ -42,6 +44,7 @@ export class CertifiedGossip implements DatagramSocket {
   readonly #socket: DatagramSocket;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #warnings: WarningLog;
   readonly #verifierLinks: GuestLinks;
   /** Addresses that nodes have declared as their own, and when the trust expires. `Infinity` while there is a link. */
   readonly #trustedUntil = new BoundedMap<string, number>(addressesMax);
@@ -65,6 +68,7 @@ export class CertifiedGossip implements DatagramSocket {
     this.#socket = own.socket;
     this.#clock = clock;
     this.#logger = environment.logger;
+    this.#warnings = new WarningLog(clock, environment.logger);
     const self = {
       name: `${verifierNamePrefix}${random
         .fork('visitor')
@@ -72,7 +76,10 @@ export class CertifiedGossip implements DatagramSocket {
         .toString(36)}`,
       epoch: clock.wallMs(),
     };
-    this.#verifierLinks = new GuestLinks({ ...environment, self, address: own.address }, resolveLinkOptions(links));
+    // Gossip with a node from before 0.4.0 must pass. Otherwise this node would never learn of that member and refuse
+    // it, but would start a cluster of its own.
+    const options = resolveLinkOptions({ ...links, dialsOldMembers: true });
+    this.#verifierLinks = new GuestLinks({ ...environment, self, address: own.address }, options);
   }
 
   send(to: string, bytes: Uint8Array): void {
@@ -89,8 +96,7 @@ export class CertifiedGossip implements DatagramSocket {
     this.#socket.listen((from, bytes) => {
       if (this.#isTrusted(from)) return handle(from, bytes);
       const copy = bytes.slice();
-      // A node of this release connects and declares its address before it sends. A node of an earlier release does
-      // not, so verify its address from this side.
+      // A node declares its address before it sends, but this node may have restarted or forgotten it since.
       return this.#queueAndVerify(from, 'in', () => (this.#isTrusted(from) ? handle(from, copy) : undefined));
     });
   }
@@ -163,9 +169,13 @@ export class CertifiedGossip implements DatagramSocket {
       if (direction === 'out') this.#declaredByDialed.set(address, declared);
       if (!this.#isDeclared(declared)) this.#trust(declared, trustMs);
     } catch (error) {
-      // Debug level suffices: TLS warns about a wrong certificate, and membership warns about a seed that does not
-      // respond.
-      this.#logger.debug('gossip with an address is dropped, because it shows no certificate', { address, error });
+      // Debug level suffices for other errors: TLS warns about a wrong certificate, and membership warns about a seed
+      // that does not respond.
+      if (error instanceof ClusterError && error.code === 'incompatible') {
+        this.#warnings.warn(`gossip is dropped, because ${withoutCode(error.message)}`, address, { address });
+      } else {
+        this.#logger.debug('gossip with an address is dropped, because it shows no certificate', { address, error });
+      }
     }
     const retries = this.#queuedByAddress.get(address) ?? [];
     this.#queuedByAddress.delete(address);

@@ -12,8 +12,8 @@ import type { ResolvedCoreOptions } from './options/core-options.ts';
 import { StreamDrain } from './stream-drain.ts';
 
 /**
- * Maximum time that a stop waits for work that may never end: a held lock, the cleanup of a stream's producer, and by
- * default an idle stream.
+ * Maximum time that a stop waits for work that may never end: a held lock, the cleanup of a stream's producer, and
+ * an idle stream.
  */
 const graceMsMax = 3000;
 
@@ -58,7 +58,6 @@ export class HandlerDrain {
   readonly #progressListeners = new Listeners<void>();
   readonly #listen = (check: () => void): Unlisten => this.#progressListeners.add(check);
   readonly #logger: Logger;
-  readonly #idleMs: number;
   readonly #callDrainMs: number;
   readonly #drained = new AbortController();
   /** The end of the grace period of each lock that was granted during the stop and is still held. */
@@ -73,13 +72,12 @@ export class HandlerDrain {
   /** Number of distributed locks that the application holds. */
   #heldLockCount = 0;
 
-  constructor(clock: Clock, logger: Logger, { drainMs, drainIdleMs, callDrainMs }: ResolvedCoreOptions) {
+  constructor(clock: Clock, logger: Logger, { drainMs, callDrainMs }: ResolvedCoreOptions) {
     this.#logger = logger;
     this.#clock = clock;
     this.#leftMs = drainMs;
     this.#callDrainMs = callDrainMs;
     this.#graceMs = Math.min(graceMsMax, drainMs / 2);
-    this.#idleMs = drainIdleMs ?? this.#graceMs;
   }
 
   /** The remaining drain budget, which the last step of the stop may use for work that is still running. */
@@ -137,7 +135,7 @@ export class HandlerDrain {
     const featuresDrained = features.drain();
     const begunAt = clock.now();
     const graceEndsAt = after(begunAt, this.#graceMs);
-    const limits = { drainMs: this.#leftMs, idleMs: this.#idleMs };
+    const limits = { drainMs: this.#leftMs, idleMs: this.#graceMs };
     const streams = new StreamDrain({ clock, logger: this.#logger }, limits, () => [
       ...calls.list().filter(({ isOpenEnded }) => isOpenEnded),
       ...events.listStreams(),

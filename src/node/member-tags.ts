@@ -7,7 +7,7 @@ import { guestContract } from './guests/guest-contract.ts';
 /**
  * The members of the cluster with their tags, which are key-value labels such as `zone`. Gossip does not carry tags, so
  * they are read from the instances of a built-in service that every node provides (`guestContract`). A member has no
- * tags if its release predates them, or if this node has no link to it yet.
+ * tags while this node has no link to it.
  */
 export class TaggedMembers {
   readonly #membership: Pick<Membership, 'members' | 'findMember' | 'listen'>;

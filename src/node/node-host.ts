@@ -9,7 +9,7 @@ import type { ClusterWatch, Member, PartitionState } from '../cluster/membership
 import { type MembersEvent, membersStream, partitionStream } from '../cluster/membership/members-stream.ts';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.ts';
 import { CancelSource, type CancelToken } from '../base/cancel.ts';
-import { after, type Clock } from '../base/clock.ts';
+import type { Clock } from '../base/clock.ts';
 import { ClusterError, type ErrorCode, withoutCode } from '../base/errors.ts';
 import { ClockWatch } from '../host/clock-watch.ts';
 import { cloneGuardOf } from '../host/clone-guard.ts';
@@ -27,25 +27,20 @@ import { NodeStartup } from '../host/node-startup.ts';
 import { usageOf } from '../host/node-usage.ts';
 import { StopSteps } from '../host/stop-steps.ts';
 import { type RunningParts, startParts, stopParts } from './assemble.ts';
-import { raiseCertificateWarnings } from './certificate-warnings.ts';
 import { guestContract } from './guests/guest-contract.ts';
 import { serveGuests } from './guests/guest-service.ts';
 import type { TopicMeter } from './guests/topic-meter.ts';
 import { HandlerDrain } from './handler-drain.ts';
+import { raiseLinkWarnings } from './link-warnings.ts';
 import { TaggedMembers } from './member-tags.ts';
 import type { ResolvedCoreOptions } from './options/core-options.ts';
 import { fallbackToNotice, mismatchToNotice } from './version-notices.ts';
 import { watchEndedMembers } from './watch-ended-members.ts';
 import { watchHealth } from './watch-health.ts';
+import { watchOldMembers } from './watch-old-members.ts';
 import { markNewDirectory } from '../host/join-marks.ts';
 import { checkRestoredLabel } from '../host/restore-note.ts';
 import { NodeLogger } from './telemetry/node-logger.ts';
-
-/**
- * Time after which a stopping module is logged as slow. A round trip to another node takes far less, so such a module
- * may be waiting for an event or call that this node no longer receives.
- */
-const slowModuleMs = 1000;
 
 /**
  * Manages the lifecycle of a node: joins the cluster, hosts the features, and stops everything in order. Applications
@@ -66,7 +61,7 @@ const slowModuleMs = 1000;
  * Each feature declares a stage in which it stops: `first` if it runs application code, `work` by default, `storage` if
  * it records the events of other features, and `last` if they may hold its locks.
  *
- * Stop order, by default: drain the application's handlers, stop the features of the stage `first`, stop the modules,
+ * Stop order: drain the application's handlers, stop the features of the stage `first`, stop the modules,
  * wait for the last handlers, stop the other features, stop the cluster parts, close the storage. A step that fails
  * does not prevent the later ones.
  *
@@ -203,11 +198,6 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     };
   }
 
-  /** `parts` for the application. Unlike the built-in modules, its modules get a warning if they are slow to stop. */
-  get programParts(): HostParts {
-    return { ...this.parts, onStop: (name, stop) => this.#modules.add(name, () => this.#stopWithHint(name, stop)) };
-  }
-
   get members$(): Observable<MembersEvent> {
     return defer(() => membersStream(this.#taggedMembers()).pipe(takeUntil(this.#stopped$), inSubscriberContext));
   }
@@ -294,7 +284,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       this.#clockWatch.start(parts.links, parts.address);
       parts.membership.listenError((cause) => this.#stopBecauseReplaced(cause));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
-      raiseCertificateWarnings(parts, healthOf(this));
+      raiseLinkWarnings(parts, healthOf(this));
+      const checkOldMembers = watchOldMembers(parts);
       healthOf(this).addCheck(() => parts.rpc.listVersionFallbacks().map(fallbackToNotice), 'version');
       healthOf(this).addCheck(() => parts.bus.versionMismatches.list().map(mismatchToNotice), 'version');
       // Record refused logins in the audit log, with their entry point, such as RSocket.
@@ -304,6 +295,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       this.#topicMeter = serveGuests(parts, this.environment, auditOf(this));
       for (const { onLinked } of this.#declaredFeatures) onLinked?.(this);
       await waitForPeers(parts, this.environment.clock, this.stopRequested);
+      checkOldMembers();
       // A clone that has met its original by now never opens its voter and its replicas.
       cloneGuard.check();
       for (const { onJoined } of this.#declaredFeatures) await onJoined?.(this);
@@ -399,20 +391,12 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     };
     this.#stopBegunAt = this.environment.clock.now();
     this.#stopSignal.abort(new ClusterError('stopped', `node ${this.name} stops`));
-    if (this.options.stopOrder === 'modules-first') {
-      await this.#features.stop(['first'], step);
-      await this.#stopModules();
-    }
     if (parts !== undefined) await step('handlers', () => this.#handlerDrain.begin(parts, features));
     // Unlike the later stages, this one does not get the stop timeout of modules. It waits for running jobs, whose own
     // limit is `drainMs`, and that may be longer.
     await this.#features.stop(['first'], step);
   }
 
-  /**
-   * Stops the modules. With `stopOrder: 'modules-first'` this runs both before and after the drain, because the last
-   * handlers may start further modules.
-   */
   async #stopModules(): Promise<void> {
     const steps = this.#steps;
     // First let modules such as the MQTT broker move their clients to other nodes. The argument is the time that they
@@ -431,23 +415,6 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       await steps.step('bus', async () => this.#runningParts?.bus.leaveGroups(Math.min(2000, this.drainMs)));
     }
     await this.#modules.stop(steps);
-  }
-
-  /**
-   * Stops an application module, and logs a hint about `stopOrder` if that is slow. Other nodes have stopped sending by
-   * now, so a module that waits for an event or call from them hangs, and only its slowness reveals that.
-   */
-  async #stopWithHint(module: string, stop: () => Promise<void>): Promise<void> {
-    if (this.options.stopOrder !== undefined || this.#runningParts === undefined || this.members().length < 2) {
-      return stop();
-    }
-    const { clock, logger } = this.environment;
-    const text =
-      'a function of onStop still runs, and handlers get nothing more from other nodes: if it waits for an event or call, set stopOrder to modules-first, and otherwise to handlers-first';
-    const cancel = clock.setTimer(after(clock.now(), slowModuleMs), () =>
-      logger.warn(text, { node: this.name, module }),
-    );
-    return Promise.resolve().then(stop).finally(cancel);
   }
 
   async #finishHandlers(): Promise<void> {

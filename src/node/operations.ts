@@ -42,7 +42,7 @@ import { countRows, limit } from '../host/operations/paging.ts';
 import { defineWire, wiresOf } from '../host/operations/wire.ts';
 import { explanationToLines } from './commands/explain-lines.ts';
 import { membersToLines } from './commands/members-table.ts';
-import { printLogLevels, requireLogLevels } from './commands/log-levels.ts';
+import { printLogLevels } from './commands/log-levels.ts';
 import { recordEvents } from './commands/record-events.ts';
 import { type GuestMessage, servedContract } from './guests/guest-contract.ts';
 import type { NodeSummary, SummaryQuery } from './summary/api.ts';
@@ -368,7 +368,6 @@ export const operations = [
       durationMs: flag('--for <TIME>', 'time until the nodes go back to their default', levelDuration),
     }),
     run: async (runtime, { level, durationMs, ...at }) => {
-      await requireLogLevels(runtime);
       const change =
         level === undefined ? undefined : { level: read(requestedLevel, level, { path: ['level'] }), durationMs };
       const invocation =

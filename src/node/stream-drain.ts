@@ -66,13 +66,13 @@ export class StreamDrain {
     const now = this.#clock.now();
     for (const stream of this.list().filter(isChosen)) {
       if (now < (this.#seen.get(stream)?.activeAt ?? now) + this.#idleMs) continue;
-      const text = 'the shutdown ends idle streaming calls: raise the option drainIdle if they must finish';
-      if (!this.#hasLogged) this.#logger.info(text, { drainIdleMs: this.#idleMs });
+      const text = 'the shutdown ends idle streaming calls: give them a timeout if they must finish';
+      if (!this.#hasLogged) this.#logger.info(text, { idleMs: this.#idleMs });
       this.#hasLogged = true;
       stream.refuse(
         new ClusterError(
           'stopped',
-          'the serving node stops, and the stream was idle: call again, or raise drainIdle there',
+          'the serving node stops, and the stream was idle: call again, or give the call a timeout',
         ),
       );
     }

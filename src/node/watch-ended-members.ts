@@ -32,8 +32,7 @@ export function advertisesOwnSocket(
 }
 
 /**
- * Gossip topic that announces an ended process, as its epoch (the number of its start), a space and its name. Earlier
- * releases ignore it.
+ * Gossip topic that announces an ended process, as its epoch (the number of its start), a space and its name.
  */
 const endedTopic = 'scalebus.ended';
 /**

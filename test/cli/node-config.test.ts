@@ -304,7 +304,7 @@ describe('node configuration', () => {
       port: 7001,
       nodes: [{ name: 'a', address: '127.0.0.1:7001' }],
       drainMs: 30_000,
-      rpc: { timeoutMs: 2000, retry: { attemptsMax: 2 } },
+      rpc: { timeoutMs: 2000, retry: { attempts: 2 } },
       bus: { windowBytesMax: 1_048_576 },
       metadata: Uint8Array.of(104, 105),
       edge: { hub: ['127.0.0.1:1'], key, bytesPerSecond: 65_536 },

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { versionTag, versionToText, withVersions } from '../../src/host/node-version.ts';
+import { ownVersion, versionTag, versionToText, withVersions } from '../../src/host/node-version.ts';
 
 describe('the versions of members', () => {
   const member = { name: 'a', epoch: 2, address: '10.0.0.1:7700', status: 'alive', self: false };
@@ -11,8 +11,8 @@ describe('the versions of members', () => {
     }
   });
 
-  it('are 0.1.0 for a node without the tag', () => {
-    assert.deepEqual(withVersions([member], [{ node: 'a', epoch: 2, tags: {} }]), [{ ...member, version: '0.1.0' }]);
+  it('are those of this build for a simulated node, which has no tag', () => {
+    assert.deepEqual(withVersions([member], [{ node: 'a', epoch: 2, tags: {} }]), [{ ...member, ...ownVersion }]);
   });
 
   it('are omitted without a link, and never taken from before a restart', () => {

@@ -14,7 +14,7 @@ describe('a node that stays awake', () => {
   ];
   for (const [way, options] of ways) {
     it(`busy-polls for a response over ${way}, and stops once it has arrived`, async () => {
-      const { turns, exchange } = await connect(opened, { ...options, awakeMaxUs: 10_000 });
+      const { turns, exchange } = await connect(opened, { ...options, awakeMax: '10ms' });
       await exchange();
       // Nothing else asks for turns on these connections.
       const looks = turns();
@@ -54,7 +54,7 @@ async function connect(opened: Opened, given: NodeOptions): Promise<Pair> {
   };
   const connections = opened.watch(environment.connections);
   // The echo never stays awake itself: what is counted is the dialling side.
-  const plain = { ...given, awakeMaxUs: 0 };
+  const plain = { ...given, awakeMax: '0us' };
   const other = createNodeEnvironment(plain, resolveNodeOptions(plain, createOptionSources()));
   const server = await opened
     .watch(other.connections)

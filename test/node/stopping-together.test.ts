@@ -62,7 +62,7 @@ describe('nodes that stop together while devices report @slow', function () {
         return createBrokerDevices((client) => fleet.accept(node.name, client), undefined, node.parts.logger);
       };
       // The simulated broker stops as a module of the program, about whose order the node would otherwise give a hint.
-      await brokers.open(names, '', { ...withReplication(names), stopOrder: 'handlers-first' });
+      await brokers.open(names, '', withReplication(names));
       const { resources } = cluster.node('a');
       const { revision } = await cluster.settle(resources.apply([{ file: 'plant.yaml', text: plant }]));
       await cluster.settle(resources.wait(revision));

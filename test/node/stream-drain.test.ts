@@ -87,17 +87,12 @@ describe('draining the streaming calls of a stopping node', () => {
     assert.deepEqual(await stopDuring(readLast(items, 8000)), [3000, 8]);
   });
 
-  it('ends an idle stream beside a busy one, and names the option', async () => {
+  it('ends an idle stream beside a busy one, and says why', async () => {
     await start({ drain: '30s' });
     const busy = read({ count: 40, pauseMs: 200 }).catch(String);
     const [end, seconds] = await stopDuring(read({ count: 2, pauseMs: 10_000 }));
-    assert.match(String(end), /\[stopped\].*drainIdle/);
+    assert.match(String(end), /\[stopped\].*was idle/);
     assert.deepEqual([seconds, await busy], [3, 40]);
-  });
-
-  it('lets a stream pause for as long as `drainIdle` says', async () => {
-    await start({ drain: '30s', drainIdle: '30s' });
-    assert.deepEqual(await stopDuring(read({ count: 2, pauseMs: 10_000 })), [2, 20]);
   });
 
   it('hands its objects over while an endless stream still runs', async () => {

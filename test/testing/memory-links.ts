@@ -1,4 +1,3 @@
-import { groupLoadCapability } from '../../src/cluster/bus/lanes/load-reporter.ts';
 import { traceCapability } from '../../src/cluster/rpc/call-metadata.ts';
 import { shapesCapability } from '../../src/io/codec/msgpack-codec.ts';
 import { assert, must } from '../../src/base/assert.ts';
@@ -238,7 +237,7 @@ const defaultOptions: Required<MemoryLinksOptions> = {
   streamsMax: 100_000,
   highWaterBytes: 1_048_576,
   gossipPeriodMs: 1000,
-  capabilitiesOf: () => [shapesCapability, traceCapability, groupLoadCapability],
+  capabilitiesOf: () => [shapesCapability, traceCapability],
 };
 
 function pairKey(from: string, to: string): string {

@@ -18,7 +18,7 @@ import {
   topicToSegments,
 } from '../../base/topic.ts';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.ts';
-import { consolePermissions, type ListedPermission, type Rights } from './api.ts';
+import { consolePermissions, type Rights } from './api.ts';
 import { always, deviceGrants, type Grants } from './grants.ts';
 import { createDeviceSet, type Labels } from './scope.ts';
 import { isSystemGroup, isSystemStream } from './system-names.ts';
@@ -79,13 +79,6 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
     },
     'mqtt-read': subscribe && cacheLastResult(toMqttTopicGrant(subscribe)),
   };
-}
-
-/** Checks whether one permission lists a name, or a pattern that matches a topic. */
-export function isListed(permissions: Rights, permission: ListedPermission, name: string): boolean {
-  const isTopic =
-    permission === 'publish' || permission === 'subscribe' || permission === 'request' || permission === 'answer';
-  return (isTopic ? findTopicGrant : findNameGrant)(permissions[permission])?.(name) === true;
 }
 
 /** Checks whether an account still has every permission that it had before a change. */

@@ -69,9 +69,6 @@ export const programPermissions = ['append', 'start', 'work', 'consume', 'provid
 /** An account with one of these permissions is meant to use the console or its HTTP API. */
 export const consolePermissions = ['view', 'manage', ...programPermissions] as const;
 
-/** The permissions that are present as a list in every account. */
-export type ListedPermission = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas' | (typeof programPermissions)[number]>;
-
 /** The authorization service of a node. Every entry point for callers that are not cluster members consults it. */
 export interface Access extends FixedAccess {
   /**
@@ -98,12 +95,6 @@ export interface Access extends FixedAccess {
    * caller translates between the tenant's own names and the cluster-wide ones.
    */
   principalOf(account: string, entryPoint?: 'translates-tenants'): Principal;
-  /**
-   * Checks whether the permissions of an account list a topic, service, stream, device or area. Ignores tenants, scopes
-   * and reserved system names.
-   * @deprecated Use `principalOf(account).allows(permission, name)`.
-   */
-  allows(account: string, permission: ListedPermission, name: string): boolean;
   /** Returns the current definition of a tenant. */
   findTenant(name: string): Tenant | undefined;
   /** Returns the tenant of an authenticated user, which is an account or a device. */

@@ -1,6 +1,6 @@
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
-import { hasAllPermissions, isListed, permissionsToGrants } from './account-grants.ts';
-import type { Access, FixedAccess, ListedPermission, Rights } from './api.ts';
+import { hasAllPermissions, permissionsToGrants } from './account-grants.ts';
+import type { Access, FixedAccess, Rights } from './api.ts';
 import { DeviceLabels } from './device-labels.ts';
 import { mergePermissions, type Role } from './options.ts';
 import { Principal } from './principal.ts';
@@ -154,10 +154,6 @@ export class LiveAccess implements Access {
     // prefix would apply them to the names of the whole cluster, so there the account gets no grants.
     if (principal.scope.tenant === undefined || entryPoint !== undefined) return principal;
     return new Principal({ name: account, grants: {}, revoked: principal.revoked });
-  }
-
-  allows(account: string, permission: ListedPermission, name: string): boolean {
-    return !this.mustChangePassword(account) && isListed(this.rightsOf(account), permission, name);
   }
 
   listen(listener: (account: string) => void): Unlisten {

@@ -164,13 +164,13 @@ export const groupStrategies = ['random', 'local-first', 'oldest', 'by-key', 'le
 /** A strategy under its current name. */
 export type CurrentGroupStrategy = (typeof groupStrategies)[number];
 
-/** Old names of strategies, which programs may still use. */
-export const deprecatedGroupStrategies = { hashed: 'by-key', 'least-in-flight': 'least-pending' } as const;
+/** Other names of strategies, which are mapped when a subscription is created. */
+export const strategyAliases = { hashed: 'by-key', 'least-in-flight': 'least-pending' } as const;
 
 /**
- * Which member of a group gets an event. `hashed` and `least-in-flight` are old names of `by-key` and `least-pending`.
+ * Which member of a group gets an event. `hashed` and `least-in-flight` are other names of `by-key` and `least-pending`.
  */
-export type GroupStrategy = CurrentGroupStrategy | keyof typeof deprecatedGroupStrategies;
+export type GroupStrategy = CurrentGroupStrategy | keyof typeof strategyAliases;
 
 /**
  * What happens to an event when the queue of a subscription is full. `block` slows down a source that can wait. On one

@@ -8,7 +8,7 @@ import { hashText } from '../../base/hash.ts';
 
 /**
  * The header that lists the ids of the subscriptions to skip. It exists only between two nodes, and applications cannot
- * set it. Because of its `mqtt-` prefix, brokers of every release neither accept it from clients nor pass it to them.
+ * set it. Because of its `mqtt-` prefix, brokers neither accept it from clients nor pass it to them.
  */
 export const bypassHeader = 'mqtt-bypass';
 
@@ -22,9 +22,8 @@ export const groupOnlyMark = 'group-only';
 export const groupOnlyCapability = 'group-only-1';
 
 /**
- * Creates the value of `bypassHeader`. A node of an older release does not remove the header, so a rule there copies it
- * to the events that it publishes, which would wrongly skip the same subscriptions. The mark therefore includes a hash
- * of the topic, and is ignored on any other topic.
+ * Creates the value of `bypassHeader`. The mark begins with a hash of the topic, and is ignored on any other topic, so
+ * that a copy of the header in another event skips nothing.
  */
 export function createMark(topic: string, subscriptions: readonly string[]): string {
   return `${hashText(topic)}\n${subscriptions.join('\n')}\n`;

@@ -57,7 +57,6 @@ export interface ExplainedNode {
 /** A group; one member gets the event. */
 export interface ExplainedGroup {
   readonly name: string;
-  /** The strategy as a member specified it, which may be an old name. */
   readonly strategy: GroupStrategy;
   /** For each node: its number of members, and whether it can be chosen now. */
   readonly members: readonly { readonly node: string; readonly members: number; readonly usable: boolean }[];

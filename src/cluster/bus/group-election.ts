@@ -12,7 +12,7 @@ import type { NodeId } from '../../base/ids.ts';
 import { receivingGroupsMax } from '../../base/limits.ts';
 import type { Random } from '../../base/random.ts';
 import { findBusTenant } from '../../base/tenant-names.ts';
-import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from './machine/group.ts';
+import { chooseCandidate, isFreeStrategy, type Candidate } from './machine/group.ts';
 import type { PublishOptions } from './api.ts';
 import { findByNode, laneToCandidate, nodeToCandidate } from './candidate.ts';
 import type { Recipients, RecipientGroup } from './delivery-plan.ts';
@@ -99,13 +99,13 @@ export class GroupElection {
     return Array.from(names, (name) => {
       const localGroup = findGroup(localGroups, name);
       const remoteGroup = findGroup(remoteGroups, name);
-      const { strategy = 'random', hasOldName } = localGroup ?? remoteGroup ?? {};
+      const { strategy = 'random' } = localGroup ?? remoteGroup ?? {};
       const localMembers =
         localGroup === undefined ? [] : [{ node: self.name, members: localGroup.members.length, usable: true }];
       const remoteMembers = (remoteGroup?.nodes ?? []).map(({ node, members, usable }) => ({ node, members, usable }));
       return {
         name,
-        strategy: hasOldName === true ? legacyNameOf(strategy) : strategy,
+        strategy,
         members: [...localMembers, ...remoteMembers],
         winner: isFreeStrategy(strategy) ? undefined : this.findNode(name, topic, undefined),
       };

@@ -25,7 +25,7 @@ export const eventBusFields = fields({
   /** Functions that inspect, change or reject events: `onPublish`, `onDeliver` and `allow`. */
   hooks,
   /** Refuses values that cannot be sent to other nodes, even when nobody there subscribed. */
-  checkValues: boolean({ defaultValue: false, takesNull: true }),
+  checkValues: boolean({ defaultValue: false }),
 });
 
 /** Limits of the bus for each other node. */

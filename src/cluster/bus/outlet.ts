@@ -80,8 +80,6 @@ export interface Route {
 export interface RouteGroup {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
-  /** True if a member used the deprecated name of the strategy. */
-  readonly hasOldName?: boolean;
   readonly nodes: readonly RouteMember[];
 }
 

@@ -18,7 +18,7 @@ import {
 import { findLaneError } from './machine/interest-row.ts';
 import {
   type CurrentGroupStrategy,
-  deprecatedGroupStrategies,
+  strategyAliases,
   type EventHandler,
   type Gap,
   groupStrategies,
@@ -75,8 +75,6 @@ export interface ResolvedSubscribeOptions {
 export interface ResolvedGroup {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
-  /** True if the application used the deprecated name of the strategy, which `explain` then shows. */
-  readonly hasOldName?: boolean;
   /** The version of the member's `defineEvent` definition. */
   readonly version?: string;
 }
@@ -92,8 +90,8 @@ export function hasOwnLane(options: ResolvedSubscribeOptions): boolean {
 }
 
 /**
- * Checks whether events may arrive on the shared lane. Older nodes send the events of a group there, even for lossless
- * members.
+ * Checks whether events may arrive on the shared lane. A peer sends the events of a group there, even for lossless
+ * members, while it does not know their lanes.
  */
 export function usesSharedLane(options: ResolvedSubscribeOptions): boolean {
   return !hasOwnLane(options) || options.group !== undefined;
@@ -237,7 +235,7 @@ function resolveGroup(options: SubscribeOptions): ResolvedSubscribeOptions['grou
   const version = findReceiverVersion(options)?.version;
   const identity = version === undefined ? { name } : { name, version };
   if (strategy === 'hashed' || strategy === 'least-in-flight') {
-    return { ...identity, strategy: deprecatedGroupStrategies[strategy], hasOldName: true };
+    return { ...identity, strategy: strategyAliases[strategy] };
   }
   checkWord('group.strategy', strategy, strategies);
   return { ...identity, strategy };

@@ -14,6 +14,7 @@ import type { HelloIntent } from './hello-dialer.ts';
 import { StreamDrain } from './stream-drain.ts';
 import { LinkHub, refuse } from './link-hub.ts';
 import type { LinkOptions } from './link-options.ts';
+import { upgradeAdvice } from './old-peers.ts';
 import type { RsocketLink } from './rsocket-link.ts';
 import { compositeMime } from './stream-kinds.ts';
 import { connectionErrorCodes } from './machine/frame.ts';
@@ -180,14 +181,13 @@ function toError(
   if (why === 'no-node' || why === 'silent' || why === 'reset') {
     return new ClusterError('unavailable', `what listens at ${address} ${nonNodeMessages[why]}`, { details: why });
   }
-  // A node refuses a wrong key with `wrong-key`. So if an edge gets `unauthorized`, its key was accepted and its TLS
-  // certificate is the cause. For other guests it is treated like a wrong key below, because an older release sends it
-  // to a guest that has no key.
-  if (why === 'unauthorized' && account !== undefined) {
-    const remedy = `give it a certificate that contains the name ${account}`;
-    return new ClusterError(why, `the node at ${address} refuses the TLS certificate of this edge: ${remedy}`);
+  if (why === 'unauthorized') {
+    // The node has accepted the key, or it would have refused with `wrong-key`.
+    const who = account === undefined ? 'guest' : 'edge';
+    const remedy = `give it a certificate that contains ${account === undefined ? 'its name' : `the name ${account}`}`;
+    return new ClusterError(why, `the node at ${address} refuses the TLS certificate of this ${who}: ${remedy}`);
   }
-  if (why === 'unauthorized' || why === 'wrong-key') {
+  if (why === 'wrong-key') {
     const refusal =
       account === undefined
         ? 'this guest: it has another cluster key, or needs one'
@@ -198,6 +198,9 @@ function toError(
     const who = account === undefined ? 'this guest' : `the account ${account}`;
     const message = `the node at ${address} refuses ${who} after too many wrong keys: check the key, and wait a minute`;
     return new ClusterError('unauthorized', message);
+  }
+  if (why === 'too-old') {
+    return new ClusterError('incompatible', `the node at ${address} is older than 0.4.0: ${upgradeAdvice}`);
   }
   if (why === 'incompatible') {
     return new ClusterError(

@@ -18,6 +18,7 @@ import {
 } from './hello-message.ts';
 import type { GuessLimit, LoginAttempt } from '../access/guess-limit.ts';
 import type { LinkErrorLog } from './link-error-log.ts';
+import { isOldMember } from './old-peers.ts';
 import { remoteToHost } from '../../base/ip-range.ts';
 import { must } from '../../base/assert.ts';
 
@@ -75,12 +76,11 @@ export class HelloAcceptor {
   }
 
   #onHello(stream: Stream, bytes: Uint8Array, message: HelloMessage): void {
-    const { self, secrets, options, errorLog, remote } = this.#deps;
-    // `dialerFirst` is false for an older release, which expects this side's proof with the challenge, before it has
-    // proved its own key.
-    const { dialerFirst } = message;
-    if (!dialerFirst && options.refusesOldHello) {
-      errorLog.report('old-handshake', remoteToHost(remote), { name: message.name });
+    const { self, options, errorLog, remote } = this.#deps;
+    if (!message.dialerFirst || isOldMember(message)) {
+      // The name is not authenticated, so the log is limited by address. `incompatible` is the refusal for which such a
+      // peer tells its operator to update the older side.
+      errorLog.report('old-dialer', remoteToHost(remote), { name: message.name });
       refuseHello(stream, 'incompatible');
       return;
     }
@@ -99,13 +99,11 @@ export class HelloAcceptor {
     }
     this.#state = 'challenged';
     this.#message = message;
-    const challenge = encodeHello('challenge', { ...introduce(this.#deps, message.name), dialerFirst });
+    const challenge = encodeHello('challenge', introduce(this.#deps, message.name));
     this.#transcript = { hello: bytes, challenge };
     const accountKey = message.role === 'guest' ? options.accountKey?.(message.name) : undefined;
     this.#account = accountKey === undefined ? undefined : message.name;
-    const key = this.#findKeys()?.[0] ?? emptyBytes;
-    const response = dialerFirst ? challenge : withProof(challenge, prove(secrets, key, 'acceptor', this.#transcript));
-    stream.nextAndComplete(emptyBytes, response);
+    stream.nextAndComplete(emptyBytes, challenge);
   }
 
   #onProof(stream: Stream, bytes: Uint8Array, isLinkRequested: boolean): void {
@@ -124,10 +122,9 @@ export class HelloAcceptor {
     const key = keys && findProvedKey(secrets, keys, 'dialer', { ...this.#transcript, proof });
     guessLimit.recordResult(login, key !== undefined);
     if (key === undefined) {
-      refuseHello(stream, message.dialerFirst ? 'wrong-key' : 'unauthorized');
+      refuseHello(stream, 'wrong-key');
       return;
     }
-    // Older releases ignore the content of the welcome.
     const welcome = (): void =>
       stream.nextAndComplete(emptyBytes, withProof(encodeWelcome(), prove(secrets, key, 'acceptor', this.#transcript)));
     if (!isLinkRequested) {

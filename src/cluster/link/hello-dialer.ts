@@ -26,6 +26,7 @@ import {
   withProof,
 } from './hello-message.ts';
 import type { LinkOptions } from './link-options.ts';
+import { isOldMember, memberCapability } from './old-peers.ts';
 import type { RsocketLink } from './rsocket-link.ts';
 import { helloByte } from './stream-kinds.ts';
 import { isRestoredLabel } from '../../base/restored-label.ts';
@@ -65,6 +66,8 @@ export type HelloRefusal =
   /** The other side rejects the key or the certificate of this side. */
   | 'unauthorized'
   | 'incompatible'
+  /** The other side is a node from before 0.4.0. */
+  | 'too-old'
   /** One side belongs to a cluster restored from a backup, and the other does not belong to that cluster. */
   | 'other-cluster'
   // The two nodes already have a link, which wins the tie-break.
@@ -97,7 +100,7 @@ export type HelloOutcome =
  * It introduces itself with the *hello*, and checks the acceptor's response, the *challenge*: certificate, cluster,
  * name, wire version and epoch. An *epoch* is a number that is higher each time a node of the same name starts. The
  * dialer then sends its *proof*, an HMAC of both messages under its key, and verifies the acceptor's proof in the
- * *welcome*. An acceptor of an older release sends its proof with the challenge instead.
+ * *welcome*.
  *
  * `done` is called once, and reports a welcome only after both sides have proved their key. The caller enforces the
  * timeout, and closes the link after a refusal.
@@ -135,17 +138,9 @@ export class HelloDialer {
 
   #onChallenge(response: Uint8Array): void {
     const decoded = decodeHello(response);
-    // With `dialerFirst`, the acceptor waits for this side's proof, and the response is just the challenge. An acceptor
-    // of an older release does not set that flag, and appends its own proof right away.
-    const challenge = decoded?.message.dialerFirst === true ? response : splitProof(response)?.body;
-    if (challenge === undefined || decoded?.kind !== 'challenge') {
-      this.fail('malformed');
-      return;
-    }
-    const transcript = { hello: this.#hello, challenge };
-    const { message } = decoded;
-    if (message.dialerFirst || this.#hasProof(response, transcript)) this.#checkChallenge(message, transcript);
-    else this.fail('wrong-key');
+    if (decoded?.kind === 'challenge')
+      this.#checkChallenge(decoded.message, { hello: this.#hello, challenge: response });
+    else this.fail('malformed');
   }
 
   #checkChallenge(message: HelloMessage, transcript: Transcript): void {
@@ -156,21 +151,21 @@ export class HelloDialer {
       this.fail('other-cluster');
     } else if (message.name === this.#self.name || (this.#expectedName !== '' && message.name !== this.#expectedName)) {
       this.fail('wrong-name');
+    } else if (!message.dialerFirst || (isOldMember(message) && !this.#options.dialsOldMembers)) {
+      this.fail('too-old');
     } else if (version === undefined) {
       this.fail('incompatible');
     } else if (this.#epochs !== undefined && message.lastEpoch > this.#self.epoch) {
       // Epochs come from the clock. The other node remembers a higher one for this node's name, so the clock was set
       // back. Fail this handshake, and adopt a higher epoch for the next dial. An impostor must not be able to cause
-      // that, so the other node has to prove its key first, unless it already did with the challenge.
-      const learn = (): void => {
+      // that, so the other node has to prove its key first.
+      this.#prove('question', transcript, () => {
         this.#epochs?.learn(message.lastEpoch);
         this.fail('stale');
-      };
-      if (message.dialerFirst) this.#prove('question', message, transcript, learn);
-      else learn();
+      });
     } else {
       const peer = toPeer(message, version, this.#options.capabilities);
-      this.#prove('proof', message, transcript, () => this.#finish({ kind: 'welcome', peer }));
+      this.#prove('proof', transcript, () => this.#finish({ kind: 'welcome', peer }));
     }
   }
 
@@ -178,11 +173,11 @@ export class HelloDialer {
    * Sends this side's proof, and calls `next` when both sides have proved their key. With the message kind `proof`, the
    * acceptor then makes the connection a link. With `question`, it only returns its own proof.
    */
-  #prove(kind: 'proof' | 'question', { dialerFirst }: HelloMessage, transcript: Transcript, next: () => void): void {
+  #prove(kind: 'proof' | 'question', transcript: Transcript, next: () => void): void {
     const proof = prove(this.#secrets, this.#options.keys[0] ?? emptyBytes, 'dialer', transcript);
     this.#sendRequest(withProof(encodeProof(kind), proof), (welcome) => {
-      if (dialerFirst && !this.#hasProof(welcome, transcript)) this.fail('wrong-key');
-      else next();
+      if (this.#hasProof(welcome, transcript)) next();
+      else this.fail('wrong-key');
     });
   }
 
@@ -240,12 +235,13 @@ export interface EpochMemory {
 
 /** Builds this side's hello or challenge for the node `receiver`, with a new nonce. */
 export function introduce(deps: HelloDeps, receiver: string): HelloMessage {
+  const { capabilities } = deps.options;
   return {
     ...deps.self,
     purpose: 'link',
     wireMin: deps.options.wireVersions.min,
     wireMax: deps.options.wireVersions.max,
-    capabilities: deps.options.capabilities,
+    capabilities: deps.self.role === 'peer' ? [...capabilities, memberCapability] : capabilities,
     nonce: deps.secrets.randomBytes(nonceBytes),
     insists: false,
     expectedName: '',

@@ -6,8 +6,7 @@
  *     dialer    proof      its proof
  *     acceptor  welcome    its proof; or ERROR REJECTED with a refusal
  *
- * Both sides set `dialerFirst`. If one does not, it is an older release, and the acceptor sends its proof with the
- * challenge. A dialer that needs only the acceptor's proof, and no link, sends its own proof with the kind `question`.
+ * A dialer that needs only the acceptor's proof, and no link, sends its own proof with the kind `question`.
  *
  * A proof is the HMAC-SHA-256 of a label and both whole messages under the cluster key, so it covers names, epochs,
  * both nonces, versions and capabilities. A message is a version byte (1), a kind byte, and fields of (tag, length,
@@ -44,8 +43,8 @@ export interface HelloMessage {
   /** The last epoch of the receiver that the sender knows; 0 if it knows none, or has a link to the receiver. */
   readonly lastEpoch: number;
   /**
-   * True if the dialer proves its key first, so that an unauthenticated client gets no proof to test guessed keys
-   * against.
+   * Says that the dialer proves its key first, so that an unauthenticated client gets no proof to test guessed keys
+   * against. Both sides set it, and a peer that does not is refused.
    */
   readonly dialerFirst: boolean;
 }
@@ -53,7 +52,7 @@ export interface HelloMessage {
 export type HelloKind = 'hello' | 'challenge' | 'proof' | 'welcome' | 'question';
 
 /**
- * Returns the bytes of a hello, or of a challenge without its proof. The numbers are the field tags, which `toMessage`
+ * Returns the bytes of a hello, or of a challenge. The numbers are the field tags, which `toMessage`
  * reads. A flag is true if its empty field is present.
  */
 export function encodeHello(kind: 'hello' | 'challenge', message: HelloMessage): Uint8Array {
@@ -117,7 +116,6 @@ export function decodeHello(
 /** The bytes that a proof covers. */
 export interface Transcript {
   readonly hello: Uint8Array;
-  /** The challenge without its proof, as it was sent. */
   readonly challenge: Uint8Array;
 }
 

@@ -2,6 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import { WarningLog } from '../../base/warning-log.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { LogFields, Logger } from '../../base/logger.ts';
+import { upgradeAdvice } from './old-peers.ts';
 
 /** A link error that an operator must fix. */
 export type LinkErrorKind = keyof typeof messages;
@@ -45,8 +46,8 @@ const messages = {
     'there is no link to a node, because it refuses this one: give both the same key, and this node a TLS certificate for its own name',
   'held-back':
     'there is no link to a node, because too many wrong keys have come to it from this address: give all nodes and commands the same key',
-  'old-handshake':
-    'a node, edge or command of an earlier release was refused, because refuseOldHandshake is set: update it',
+  'old-dialer': `a node, edge or command was refused, because it is older than 0.4.0: ${upgradeAdvice}`,
+  'old-member': `there is no link to a member, because it is older than 0.4.0: ${upgradeAdvice}`,
   'wrong-version':
     'there is no link to a node, because its version is too old or too new for this one: update the older node',
   unreachable:

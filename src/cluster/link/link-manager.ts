@@ -484,6 +484,7 @@ const refusalErrors: Readonly<Partial<Record<HelloRefusal, LinkErrorKind>>> = {
   unauthorized: 'refused',
   'held-back': 'held-back',
   incompatible: 'wrong-version',
+  'too-old': 'old-member',
 };
 
 /** How long dials to a live member may fail before that is reported. */

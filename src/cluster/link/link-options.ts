@@ -59,8 +59,10 @@ export interface LinkOptions {
    * The cluster keys, newest first. This node authenticates with the first and accepts any. @defaultValue []: no key
    */
   readonly keys: readonly Uint8Array[];
-  /** Refuses dialers that do not prove their key first. @defaultValue false */
-  readonly refusesOldHello: boolean;
+  /**
+   * Finishes the handshake with a node from before 0.4.0, for a dial that only verifies its address. @defaultValue false
+   */
+  readonly dialsOldMembers: boolean;
   /**
    * Finds the key of an account by the guest's name. Such a guest authenticates with it instead of the cluster key. @defaultValue
    * undefined: no accounts
@@ -169,7 +171,7 @@ const linkDefaults: Omit<LinkOptions, 'engine'> = {
   replacedDrainMs: 10_000,
   exchangesMax: 64,
   keys: [],
-  refusesOldHello: false,
+  dialsOldMembers: false,
   accountKey: undefined,
   accountPayloadMaxBytes: undefined,
   capabilities: [],

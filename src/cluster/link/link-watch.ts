@@ -11,7 +11,7 @@ import { Dial, type DialDeps } from './dial.ts';
 import { refuse } from './link-hub.ts';
 import { LinklessWatch } from './linkless-watch.ts';
 import { ignoringSink } from './machine/ignoring-sink.ts';
-import { dialThrough, Relay, relayCapability } from './relay.ts';
+import { dialThrough, Relay } from './relay.ts';
 import type { RsocketLink } from './rsocket-link.ts';
 import { winsTieBreak } from './tie-break.ts';
 
@@ -97,7 +97,7 @@ export class LinkWatch {
       redial: () => this.#redialSilent(),
     });
     this.#relay = new Relay(deps.dial, (name) => (this.#isHealthy(name) ? this.#findMember(name)?.address : undefined));
-    if (this.#isEnabled) deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
+    deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
   }
 
   /** Sets the only listener. It is also called for links that are already relayed. */
@@ -107,7 +107,6 @@ export class LinkWatch {
 
   /** Sets the members that should have a link. */
   watch(names: Iterable<string>): void {
-    if (!this.#isEnabled) return;
     const expected = new Set(names);
     for (const [name, route] of this.#routes) {
       if (expected.has(name)) continue;
@@ -168,10 +167,6 @@ export class LinkWatch {
     if (route.quietChecks >= silentChecks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
     if (route.link !== undefined) this.#updateActivity(name, route);
     this.#tryRelay(name, route, 0);
-  }
-
-  get #isEnabled(): boolean {
-    return this.#deps.dial.hello.options.capabilities.includes(relayCapability);
   }
 
   get #hasHealthyLink(): boolean {
@@ -278,7 +273,7 @@ export class LinkWatch {
     if (route.attempt?.isDirect === false || (overdueChecks > retryChecks && overdueChecks % retryChecks !== 0)) return;
     const relays = this.#deps.dial.hub
       .links()
-      .filter(({ peer }) => peer.name !== name && peer.capabilities.has(relayCapability) && this.#isHealthy(peer.name));
+      .filter(({ peer }) => peer.name !== name && peer.role === 'peer' && this.#isHealthy(peer.name));
     route.relayCounter += 1;
     const relayLink = relays[route.relayCounter % relays.length];
     if (relayLink !== undefined) this.#dial(name, route, relayLink);
@@ -368,7 +363,7 @@ export class LinkWatch {
       if (isOldSilent) oldLink?.close('silent');
       this.#setRoute(name, route, link, relayLink?.peer.name);
       // Tell the peer which relay carries the new link.
-      if (relayLink === undefined || !peer.capabilities.has(relayCapability)) return;
+      if (relayLink === undefined) return;
       const notice = { metadata: emptyBytes, data: textToBytes(relayLink.peer.name), credit: 0 };
       link.open({ kind: 'relay', interaction: 'fire-and-forget', ...notice }, ignoringSink);
     });

@@ -14,9 +14,6 @@ import { type DialDeps, toAddress } from './dial.ts';
 import { refuse } from './link-hub.ts';
 import { type DialGuard, StreamConnection, windowItems } from './stream-connection.ts';
 
-/** Capability of a node that can act as a relay and understands that a link is relayed. */
-export const relayCapability = 'relay';
-
 /**
  * Maximum connections that a node relays concurrently. Further ones are rejected, and their nodes try another member.
  */

@@ -49,7 +49,7 @@ const traceBytesMax = 9216;
 const traceHeadersMax = 8;
 
 /**
- * Peers without this capability count trace headers against the ordinary header limits, and reject the call if the
+ * Edges do not announce this capability. Peers without it count trace headers against the ordinary header limits, and reject the call if the
  * total is too long.
  */
 export const traceCapability = 'call-trace-1';
@@ -60,7 +60,7 @@ const flagDepth = 2;
 const flagHeaders = 4;
 /**
  * The request is not a call. Its data has codec definitions, such as field names, to which later values refer by
- * number. No other flag is set. Releases that do not know this flag respond with `invalid`.
+ * number. No other flag is set.
  */
 export const flagDefinitions = 8;
 

@@ -13,7 +13,7 @@ export type StringMap = Readonly<Record<string, string>>;
 
 /**
  * The header that carries a context's `meta` as JSON. Every entry point strips the `scalebus-*` headers of clients and
- * devices, also on nodes of earlier releases. Bridges strip this one.
+ * devices. Bridges strip this one.
  */
 export const metaHeader = 'scalebus-context';
 
@@ -23,8 +23,8 @@ export const emptyStringMap: StringMap = Object.freeze({});
 const metaBytesMax = 2048;
 
 /**
- * Reads `meta` from received headers. It is ignored if it is malformed, or if the message came from another cluster: a
- * node of an earlier release lets a connected cluster (an edge) set the header.
+ * Reads `meta` from received headers. It is ignored if it is malformed, or if the message came from another cluster, which
+ * this one does not trust to set it.
  */
 export function readMeta(headers: StringMap): StringMap {
   const text = headers[metaHeader];
@@ -32,7 +32,7 @@ export function readMeta(headers: StringMap): StringMap {
   try {
     return toStringMap(JSON.parse(text));
   } catch {
-    // A program of an earlier release can put anything there.
+    // A program can set the header itself, to any string.
     return emptyStringMap;
   }
 }

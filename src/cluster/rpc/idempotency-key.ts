@@ -9,9 +9,6 @@ import type { CallContext, RegisterOptions } from './service-types.ts';
 /** The header that carries the option `idempotencyKey`. Every entry point strips it from the headers of clients. */
 export const idempotencyHeader = 'scalebus-idempotency-key';
 
-/** A peer without this capability would ignore the header, and run the handler again. */
-export const idempotencyCapability = 'idempotency-1';
-
 /** A served call with an idempotency key. */
 export interface KeyedCall {
   readonly context: CallContext;

@@ -1,7 +1,6 @@
 import type { Given, Resolved } from '../../config/field.ts';
-import { boolean, callback, choice, converted, duration, either, fields, list, number } from '../../config/kinds.ts';
+import { boolean, callback, choice, duration, either, fields, list, number } from '../../config/kinds.ts';
 import { read } from '../../config/read.ts';
-import { withoutUndefined } from '../../base/option-checks.ts';
 import { breakerDefaults } from './machine/breaker.ts';
 import { retryDefaults, type RetryOptions } from './machine/retry-policy.ts';
 import { strategies } from './machine/balance.ts';
@@ -12,7 +11,8 @@ const fromZero = { min: 0, max: Number.MAX_SAFE_INTEGER };
 const fromOne = { min: 1, max: Number.MAX_SAFE_INTEGER };
 const pauseRange = { min: 0, hasFractions: true };
 
-const retryFields = fields({
+/** How failed calls are repeated. It has no defaults, because a client takes those of its node. */
+export const callRetryField = fields({
   /**
    * Number of attempts, including the first. 1 disables retries. If it is set, a call is also retried while no instance
    * exists, so that it can wait for one to restart.
@@ -27,23 +27,6 @@ const retryFields = fields({
   budgetPercent: number(fromZero),
   /** Maximum number of retries that can accumulate as unused budget. @defaultValue 64 */
   budgetMax: number(fromZero),
-  /** The older name of `attempts`. */
-  attemptsMax: number({ ...fromOne, isOld: true }),
-  /** The older name of `backoff`. */
-  baseMs: duration({ ...pauseRange, isOld: true }),
-  /** The older name of `backoffMax`. */
-  delayMaxMs: duration({ ...pauseRange, isOld: true }),
-});
-
-/** How failed calls are repeated. It has no defaults, because a client takes those of its node. */
-export const callRetryField = converted(retryFields, ({ attempts, backoffMs, backoffMaxMs, ...others }) => {
-  const renamed = withoutUndefined({ attemptsMax: attempts, baseMs: backoffMs, delayMaxMs: backoffMaxMs });
-  const duplicateName = Object.keys(renamed).find((name) => name in others);
-  if (duplicateName !== undefined) {
-    throw new Error(`${duplicateName} is the older name of a field that is given too; give only one`);
-  }
-  const retry: Partial<RetryOptions> = { ...others, ...renamed };
-  return retry;
 });
 
 const breakerFields = fields(
@@ -61,63 +44,59 @@ const breakerFields = fields(
 );
 
 /** The option `rpc` of a node. */
-export const rpcFields = fields(
-  {
-    /**
-     * Default timeout, after which a call fails with `deadline-exceeded`. With a larger value, callers wait longer for
-     * a handler that never responds.
-     */
-    timeoutMs: duration({ defaultValue: '10s', hasFractions: true }),
-    /** How the instance for a call is chosen. */
-    select: either(
-      [
-        choice(strategies.filter((name) => name !== 'rendezvous')),
-        choice(['rendezvous'], { isOld: true }),
-        callback<Exclude<Select, string>>(),
-      ],
-      { defaultValue: 'local-first' },
-    ),
-    /**
-     * Fails a call with `incompatible` if no instance has at least the version of the caller's contract. Otherwise such
-     * a call goes to an older instance, which may drop its new fields, and the node logs a warning.
-     */
-    strictVersions: boolean({ defaultValue: false }),
-    /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
-    exposeStacks: boolean(),
-    /** Refuses inputs, responses and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node enables it. @defaultValue false */
-    checkValues: boolean(),
-    /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
-    tracing: boolean({ defaultValue: true }),
-    /**
-     * Makes calls from a handler inherit its deadline and depth, and makes `current()` return the handler's call.
-     * `lazy` enables it on the node's first `client()` or `current()` call. If a handler that is already running creates
-     * that first client after an `await`, its deadline is not propagated, so create clients at startup or use `true`.
-     * With `false`, a handler must pass on `context.remainingMs()` itself.
-     */
-    inheritance: choice([true, false, 'lazy'], { defaultValue: 'lazy' }),
-    /** Maximum number of calls that this node serves at the same time. More are refused as `overloaded`. */
-    servedMax: number({ ...fromOne, defaultValue: 65_536 }),
-    /**
-     * Maximum number of pending calls from this node to one method of one instance. Further calls go to other
-     * instances, or fail as `overloaded`.
-     */
-    inFlightMax: number({ ...fromOne, defaultValue: 16_384 }),
-    /** Maximum depth of nested calls, which stops endless call loops. */
-    depthMax: number({ ...fromOne, defaultValue: 64 }),
-    /** Number of items that the caller of a channel may send before the handler has read them. */
-    inputCredit: number({ ...fromOne, defaultValue: 64 }),
-    /** The circuit breaker, which temporarily stops calls to a failing instance. */
-    breaker: breakerFields,
-    /** The retry policy for failed calls. */
-    retry: callRetryField,
-    /** Functions that run around each handler; the first is the outermost. */
-    serverInterceptors: list(callback<ServerInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
-    /** Functions that run around each call that this node makes; the first is the outermost. */
-    clientInterceptors: list(callback<ClientInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
-  },
-  // A field that is `null` is treated as missing.
-  { forgives: 'null' },
-);
+export const rpcFields = fields({
+  /**
+   * Default timeout, after which a call fails with `deadline-exceeded`. With a larger value, callers wait longer for
+   * a handler that never responds.
+   */
+  timeoutMs: duration({ defaultValue: '10s', hasFractions: true }),
+  /** How the instance for a call is chosen. */
+  select: either(
+    [
+      choice(strategies.filter((name) => name !== 'rendezvous')),
+      choice(['rendezvous'], { isOld: true }),
+      callback<Exclude<Select, string>>(),
+    ],
+    { defaultValue: 'local-first' },
+  ),
+  /**
+   * Fails a call with `incompatible` if no instance has at least the version of the caller's contract. Otherwise such
+   * a call goes to an older instance, which may drop its new fields, and the node logs a warning.
+   */
+  strictVersions: boolean({ defaultValue: false }),
+  /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
+  exposeStacks: boolean(),
+  /** Refuses inputs, responses and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node enables it. @defaultValue false */
+  checkValues: boolean(),
+  /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
+  tracing: boolean({ defaultValue: true }),
+  /**
+   * Makes calls from a handler inherit its deadline and depth, and makes `current()` return the handler's call.
+   * `lazy` enables it on the node's first `client()` or `current()` call. If a handler that is already running creates
+   * that first client after an `await`, its deadline is not propagated, so create clients at startup or use `true`.
+   * With `false`, a handler must pass on `context.remainingMs()` itself.
+   */
+  inheritance: choice([true, false, 'lazy'], { defaultValue: 'lazy' }),
+  /** Maximum number of calls that this node serves at the same time. More are refused as `overloaded`. */
+  servedMax: number({ ...fromOne, defaultValue: 65_536 }),
+  /**
+   * Maximum number of pending calls from this node to one method of one instance. Further calls go to other
+   * instances, or fail as `overloaded`.
+   */
+  inFlightMax: number({ ...fromOne, defaultValue: 16_384 }),
+  /** Maximum depth of nested calls, which stops endless call loops. */
+  depthMax: number({ ...fromOne, defaultValue: 64 }),
+  /** Number of items that the caller of a channel may send before the handler has read them. */
+  inputCredit: number({ ...fromOne, defaultValue: 64 }),
+  /** The circuit breaker, which temporarily stops calls to a failing instance. */
+  breaker: breakerFields,
+  /** The retry policy for failed calls. */
+  retry: callRetryField,
+  /** Functions that run around each handler; the first is the outermost. */
+  serverInterceptors: list(callback<ServerInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
+  /** Functions that run around each call that this node makes; the first is the outermost. */
+  clientInterceptors: list(callback<ClientInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
+});
 
 /** Options for the calls of a node. */
 export interface RpcOptions extends Given<typeof rpcFields> {}
@@ -133,6 +112,6 @@ export interface ResolvedRpcOptions extends Resolved<typeof rpcFields> {
 /** Adds the defaults. Throws `invalid-options` for an impossible value. */
 export function resolveRpcOptions(options: RpcOptions): ResolvedRpcOptions {
   const resolved = read(rpcFields, options, { ownerName: 'rpc', path: ['rpc'] });
-  const waitsForInstance = resolved.retry?.attemptsMax !== undefined;
+  const waitsForInstance = resolved.retry?.attempts !== undefined;
   return { exposeStacks: false, ...resolved, retry: { ...retryDefaults, ...resolved.retry }, waitsForInstance };
 }

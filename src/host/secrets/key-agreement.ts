@@ -7,8 +7,8 @@ import type { KeyChoice } from '../data-keys.ts';
 import type { FeatureHost } from '../feature.ts';
 
 /**
- * A service that is registered only for its tags, which are replicated to every member. Nodes without a key and older
- * releases do not register it.
+ * A service that is registered only for its tags, which are replicated to every member. Nodes without a key do
+ * not register it.
  */
 const contract = defineService('scalebus.data-keys', {
   version: '1.0.0',

@@ -2,7 +2,6 @@ import http from 'node:http';
 import https from 'node:https';
 import { promisify } from 'node:util';
 import { brotliDecompress, inflateRaw, unzip } from 'node:zlib';
-import { onAbort } from '../../base/abort-listener.ts';
 import type { Address } from '../../base/address.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import type { TurnBudget } from '../../base/time/turn-budget.ts';
@@ -135,12 +134,11 @@ export class HttpClient {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
       signal?.throwIfAborted();
       let hasResponse = false;
-      const options = { ...head, ...tls, headers: { ...head.headers, ...contentLengthHeader }, agent };
+      const options = { ...head, ...tls, headers: { ...head.headers, ...contentLengthHeader }, agent, signal };
       const clientRequest =
         proxy === false
           ? (tls === undefined ? http : https).request(options)
           : this.#routeOf(proxy).request({ ...head, ...tls, signal }, tls !== undefined, contentLengthHeader);
-      if (signal !== undefined && proxy === false) destroyOnAbort(clientRequest, signal);
       if (answers !== undefined) clientRequest.once('socket', (socket) => throttleResponse(socket, answers));
       clientRequest.on('response', (response) => {
         hasResponse = true;
@@ -201,37 +199,15 @@ export function urlToRequest(
 /** Default headers, without which some servers reject a request. */
 const defaultHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' };
 
-/**
- * Destroys a request when a signal aborts. The `signal` option and `for await` are avoided because both use
- * `stream.finished`, with which Node.js 24 retains a finished request until a full garbage collection.
- */
-function destroyOnAbort(request: http.ClientRequest, signal: AbortSignal): void {
-  request.once(
-    'close',
-    onAbort(signal, (reason) => request.destroy(reason)),
-  );
-}
-
-/** Reads a whole body. It uses events instead of `for await`, for the reason given at `destroyOnAbort`. */
-function readAll(response: http.IncomingMessage, bytesMax: number): Promise<Uint8Array> {
-  return new Promise((resolve, reject) => {
-    const chunks: Uint8Array[] = [];
-    let size = 0;
-    const fail = (): void =>
-      reject(response.errored ?? new Error('the connection has closed before the end of the answer'));
-    if (response.destroyed) {
-      fail();
-      return;
-    }
-    response.on('data', (chunk: Uint8Array) => {
-      size += chunk.length;
-      if (size > bytesMax) response.destroy(tooLarge(bytesMax));
-      else chunks.push(chunk);
-    });
-    response.on('end', () => resolve(Buffer.concat(chunks)));
-    response.on('error', reject);
-    response.on('close', () => (response.readableEnded ? undefined : fail()));
-  });
+async function readAll(response: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of response) {
+    size += chunk.length;
+    if (size > bytesMax) throw tooLarge(bytesMax);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
 }
 
 async function decompress(bytes: Uint8Array, encoding: string, bytesMax: number): Promise<Uint8Array> {

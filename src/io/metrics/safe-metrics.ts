@@ -13,7 +13,7 @@ export function protectMetrics(metrics: Metrics, logger: Pick<Logger, 'error'>):
       return undefined;
     }
   };
-  // Earlier releases created no histograms, so a program may have a stub that always throws. Log it only once.
+  // A program that has no use for histograms may have a stub that always throws. Log it only once.
   const broken = new Set<string>();
   const attemptUntilBroken = <T>(name: string, run: () => T): T | undefined => {
     try {

@@ -21,9 +21,10 @@ export function captureContext(): AsyncContext {
 const rootContext = captureContext();
 
 /**
- * A cheap substitute for a new `AsyncResource`. With `--no-async-context-frame`, `enterWith` writes its store into the
- * running resource. An object that inherits from `rootContext` isolates such a store as a new resource would, but
- * triggers no async hooks.
+ * A substitute for a new `AsyncResource`, at a quarter of its cost. By default, `rootContext` itself would do. But in a
+ * process with the flag `--no-async-context-frame`, `enterWith` writes its store into the running resource, where the
+ * next request would find it. An object that inherits from `rootContext` isolates such a store as a new resource would,
+ * but triggers no async hooks.
  */
 class DerivedContext {
   declare readonly runInAsyncScope: AsyncContext['runInAsyncScope'];

@@ -8,11 +8,7 @@ export interface StartMarkerDeps {
   readonly logger: Logger;
 }
 
-/**
- * Whether a file name is that of a start marker. The name ends in `.new` on purpose: an older release, which does not
- * maintain the marker, takes it for a temporary file and deletes it. If the marker stayed, the segments that the older
- * release deletes by retention would later be reported as lost.
- */
+/** Whether a file name is that of a start marker. Despite its ending `.new`, it is no temporary file. */
 export function isStartMarker(name: string): boolean {
   return /^\d{16}\.first\.new$/.test(name);
 }

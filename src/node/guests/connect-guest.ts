@@ -129,10 +129,8 @@ async function dialFirst(
   throw new ClusterError('unavailable', text, { cause: lastError });
 }
 
-/** A node of an earlier release does not announce its label, so it matches any label. */
 function hasOtherLabel({ peer }: Link, label: string | undefined): boolean {
-  if (label === undefined) return false;
-  return [...peer.capabilities].some((one) => one.startsWith(labelCapability) && one !== `${labelCapability}${label}`);
+  return label !== undefined && !peer.capabilities.has(`${labelCapability}${label}`);
 }
 
 /** Explanations by the kind of dial failure, which is in the error's `details`. */

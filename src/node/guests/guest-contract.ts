@@ -38,7 +38,7 @@ export interface GuestCall {
   readonly node?: string;
   /** The user who runs the guest, as claimed by the guest. Used only for the audit log. */
   readonly user?: string | undefined;
-  /** The guest retries transient errors, so the node makes one attempt. Earlier releases ignore it. */
+  /** The guest retries transient errors, so the node makes one attempt. */
   readonly isRetried?: boolean;
   readonly timeoutMs?: number;
 }
@@ -83,7 +83,6 @@ export type AuditQuery = { readonly search: string; readonly limit: number };
 
 /**
  * `guestContract` plus the methods that only consoles and commands use: schemas, figures, the audit log and log levels.
- * They are omitted from `guestContract` so that it stays compatible with older nodes.
  */
 export const servedContract = defineService(guestContract.name, {
   version: guestContract.version,

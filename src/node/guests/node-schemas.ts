@@ -21,8 +21,7 @@ export interface MethodSchemas {
   readonly method: string;
   readonly input: object;
   readonly output: object;
-  /** Nodes of earlier releases send none. */
-  readonly errors?: readonly ErrorSchema[];
+  readonly errors: readonly ErrorSchema[];
 }
 
 /** An error that a method declares, with the JSON Schema of its data. */

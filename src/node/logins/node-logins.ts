@@ -74,8 +74,8 @@ export function createLogins(
 }
 
 /**
- * Announces a token revocation through the existing `endSession` call, as the session `token <id>`. No cookie can have
- * that value, so earlier releases ignore it.
+ * Announces a token revocation through the `endSession` call, as the session `token <id>`. No cookie can have
+ * that value.
  */
 function createTokenNotifier(host: FeatureHost): TokenNotifier {
   const prefix = 'token ';

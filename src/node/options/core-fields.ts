@@ -49,15 +49,12 @@ const seed = textMatching(
   'host:port, [ipv6]:port, dns:name:port, srv:name, env:NAME or file:path',
   (given) => /^(?:dns|srv|file|env):/.test(given) || findAddress(given) !== undefined,
 );
-const staticNode = fields(
-  {
-    /** The name of the node. */
-    name: having(nodeName, { required: true }),
-    /** The address of the node as `host:port`. */
-    address: address({ required: true }),
-  },
-  { forgives: 'unknown' },
-);
+const staticNode = fields({
+  /** The name of the node. */
+  name: having(nodeName, { required: true }),
+  /** The address of the node as `host:port`. */
+  address: address({ required: true }),
+});
 
 /** TLS on links. The common name or an alternative name of the certificate MUST be the name of the node. */
 export const linkTlsFields = fields({
@@ -200,16 +197,11 @@ export const memberFields = fields({
   }),
   /** Up to two additional keys that other nodes may use during a key rotation. */
   acceptedKeys: list(keyField, { max: 2, expected: 'a list of at most 2 keys' }),
-  /**
-   * Refuses nodes, edges and CLI commands that use the handshake of older releases, in which the dialed node proves its
-   * key first. That handshake gives anyone who can reach the port a proof against which to test guessed keys. Enable
-   * this option once every node, edge and CLI is upgraded.
-   */
+  /** Has no effect: the dialing side always proves its key first. */
   refuseOldHandshake: boolean({
-    defaultValue: false,
+    isOld: true,
     flag: '--refuse-old-handshake',
     variable: 'SCALEBUS_REFUSE_OLD_HANDSHAKE',
-    about: 'refuse earlier releases, whose handshake lets unauthenticated peers guess the key',
   }),
   /**
    * Allows a node without a key to listen beyond loopback. Everybody who reaches the port can then join. For closed
@@ -266,8 +258,6 @@ export const processFields = fields({
    * @defaultValue `0us`
    */
   awakeMax: textMatching('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
-  /** `awakeMax` as a number of microseconds. @defaultValue `0` */
-  awakeMaxUs: count({ min: 0, max: awakeUsMax }),
   /**
    * Time that `stop()` gives running calls and handlers to finish. If it is not set, a running call may also use the
    * rest of its timeout, up to a minute. Your process manager must wait longer before it kills, because modules stop
@@ -275,19 +265,6 @@ export const processFields = fields({
    * @defaultValue `5s`
    */
   drainMs: duration({ min: 0, max: '10m' }),
-  /**
-   * During `stop()`, a streaming call without a deadline is ended once it has been idle for this long. Set it to the
-   * value of `drain` if an export may pause for longer.
-   * @defaultValue `3s`, at most half of `drain`
-   */
-  drainIdleMs: duration({ min: 0, max: '10m' }),
-  /**
-   * When `onStop` hooks run. With `handlers-first`, they run after the handlers have finished, so they can close
-   * resources that the handlers use. With `modules-first`, they run while events and calls from other nodes still
-   * arrive, so they can wait for one.
-   * @defaultValue `handlers-first`
-   */
-  stopOrder: choice(['handlers-first', 'modules-first']),
   /**
    * While the measured heap usage is above 85 % of the heap limit and growing, the node refuses new work
    * of the logins that use the most memory, and then closes their connections. Set it to `false` if your own code

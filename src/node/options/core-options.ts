@@ -115,9 +115,6 @@ const joinTimeoutsMs: Readonly<Record<Profile['kind'], number>> = { local: 300, 
 
 function checkOptionCombinations(options: ReadOptions): void {
   const { nodes, seeds, joinRequired, key, acceptedKeys = [] } = options;
-  if (options.awakeMax !== undefined && options.awakeMaxUs !== undefined) {
-    throw new ClusterError('invalid-options', 'option awakeMax: give only one of awakeMax and awakeMaxUs');
-  }
   if (options.logger && (options.logLevel ?? options.logFormat) !== undefined) {
     throw new ClusterError(
       'invalid-options',

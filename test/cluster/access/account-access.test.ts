@@ -30,20 +30,9 @@ describe('account access', () => {
     ] as const;
     for (const [account, right, name, expected] of asked) {
       assert.equal(access.principalOf(account).allows(right, name), expected, `${account} ${right} ${name}`);
-      assert.equal(access.allows(account, right, name), expected, `the old name: ${account} ${right} ${name}`);
     }
     assert.deepEqual(access.keyOf('bare'), hash(new TextEncoder().encode(key)));
     assert.equal(access.keyOf('nobody'), undefined);
-  });
-
-  it('supports the legacy `allows` method, using only the lists of the account', () => {
-    const access = accessOf({ ann: { key, devices: ['boiler/b1'], manage: ['rules'], publish: ['/**'] } });
-    assert.deepEqual(
-      [access.allows('ann', 'devices', 'boiler/b1'), access.allows('ann', 'devices', 'b')],
-      [true, false],
-    );
-    assert.deepEqual([access.allows('ann', 'manage', 'rules'), access.allows('ann', 'view', 'rules')], [true, false]);
-    assert.equal(access.allows('ann', 'publish', '/device/boiler/b2'), true);
   });
 
   it('checks any name without throwing', async () => {

@@ -134,7 +134,7 @@ describe('the version of a typed event', () => {
     assert.throws(() => defineEvent(topic, { version: '1.0' }), { code: 'invalid-options' });
   });
 
-  it('is appended to an interest row, after everything that older releases read', () => {
+  it('is appended to an interest row, after the other fields', () => {
     const group = { name: 'g', strategy: 'random', order: 1, members: 2 } as const;
     for (const ids of [undefined, ['stream']]) {
       const row = { plain: 1, ...(ids && { ids }), groups: [group, { ...group, name: 'h' }] };

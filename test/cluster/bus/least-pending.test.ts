@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import type { BusSubscription, EventHandler, SubscribeOptions } from '../../../src/cluster/bus/api.ts';
-import { groupLoadCapability } from '../../../src/cluster/bus/lanes/load-reporter.ts';
 import { TestCluster } from './three-nodes.ts';
 
 const group = { name: 'mail', strategy: 'least-pending' } as const;
@@ -94,19 +93,6 @@ describe('bus/a least-pending group', () => {
       assert.equal(member.stats.received - before, 49);
     });
   }
-
-  it('gives a stuck member only its share from a publisher that cannot read loads', async () => {
-    await cluster.stop();
-    // Neither the publisher nor the healthy member has the capability, as in release 0.3.0.
-    cluster = new TestCluster(1, { links: { capabilitiesOf: (name) => (name === 'b' ? [groupLoadCapability] : []) } });
-    await cluster.add('a', 'b', 'c');
-    const members = [await join('b', stuck), await join('c', idle)];
-    await publish('a', 200);
-    assert.deepEqual(
-      members.map(({ stats }) => stats.received),
-      [100, 100],
-    );
-  });
 
   it('counts the events of other publishers', async () => {
     const bad = await join('b', stuck);

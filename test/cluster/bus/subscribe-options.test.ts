@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
-import { deprecatedGroupStrategies, type GroupStrategy } from '../../../src/cluster/bus/api.ts';
+import { strategyAliases, type GroupStrategy } from '../../../src/cluster/bus/api.ts';
 import type { EventBus } from '../../../src/cluster/bus/event-bus.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
@@ -43,10 +43,10 @@ describe('bus/subscribe-options', () => {
     });
   }
 
-  it('accept the legacy names of group strategies', () => {
+  it('accept the other names of group strategies', () => {
     const simulator = new Simulator({ seed: 1 });
     const bus = createLocalBus({ clock: simulator, random: simulator.random, name: 'n1' });
-    for (const [old, current] of Object.entries(deprecatedGroupStrategies)) {
+    for (const [old, current] of Object.entries(strategyAliases)) {
       for (const strategy of [old, current]) {
         const group = { name: current, strategy: strategy as GroupStrategy };
         bus.subscribe('/a', () => undefined, { group });
@@ -54,8 +54,8 @@ describe('bus/subscribe-options', () => {
     }
     const groups = bus.explain('/a').groups.map(({ name, strategy, members }) => [name, strategy, members[0]?.members]);
     assert.deepEqual(groups, [
-      ['by-key', 'hashed', 2],
-      ['least-pending', 'least-in-flight', 2],
+      ['by-key', 'by-key', 2],
+      ['least-pending', 'least-pending', 2],
     ]);
     const group = { name: 'g', strategy: 'toString' as GroupStrategy };
     assert.throws(

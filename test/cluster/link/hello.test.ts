@@ -72,7 +72,7 @@ async function withNode(options: GivenLinkOptions = {}) {
     };
     const hello = encodeHello('hello', { ...introduce(side.hello, ''), dialerFirst, role });
     const answer = await ask(hello);
-    const said = { hello, challenge: splitProof(answer)?.body ?? answer };
+    const said = { hello, challenge: answer };
     const isProved = (bytes: Uint8Array): boolean =>
       findProvedKey(secrets, [key], 'acceptor', { ...said, proof: splitProof(bytes)?.proof ?? emptyBytes }) === key;
     const show = (own: Uint8Array, kind: 'proof' | 'question' = 'proof'): Promise<Uint8Array> =>
@@ -97,15 +97,12 @@ describe('a node that is dialed', () => {
     assert.deepEqual([member.isProved(await member.show(key)), node.events], [true, ['up b@1']]);
   });
 
-  it('proves its key first to an earlier release, unless that is disabled', async () => {
-    const usual = await withNode();
-    const old = await usual.greet(false);
-    assert.ok(old.isProved(old.answer));
-    await old.show(key);
-    assert.deepEqual(usual.node.events, ['up b@1']);
-    const strict = await withNode({ refusesOldHello: true });
-    assert.equal(bytesToText((await strict.greet(false)).answer), 'incompatible');
-    assert.equal(strict.world.warnings.length, 1);
+  it('gives no proof to a dialer that wants it first, and logs that once', async () => {
+    const { greet, world } = await withNode();
+    for (const role of ['peer', 'guest'] as const) {
+      assert.equal(bytesToText((await greet(false, 'b', role)).answer), 'incompatible');
+    }
+    assert.equal(world.warnings.length, 1);
   });
 
   it('rejects a key that was removed from its account between the challenge and the proof', async () => {
@@ -139,9 +136,7 @@ describe('a node that dials', () => {
     const { dialerFirst, lastEpoch = 0 } = acceptor;
     let proof: Uint8Array | undefined;
     const other = createSide(world, 'a', ({ stream, payload }) => {
-      if (proof !== undefined) {
-        return stream.nextAndComplete(emptyBytes, dialerFirst ? withProof(encodeWelcome(), proof) : encodeWelcome());
-      }
+      if (proof !== undefined) return stream.nextAndComplete(emptyBytes, withProof(encodeWelcome(), proof));
       const challenge = encodeHello('challenge', { ...introduce(other.hello, ''), dialerFirst, lastEpoch });
       proof = prove(secrets, acceptor.key, 'acceptor', { hello: payload.data(), challenge });
       return stream.nextAndComplete(emptyBytes, dialerFirst ? challenge : withProof(challenge, proof));
@@ -162,12 +157,15 @@ describe('a node that dials', () => {
     return [done.kind === 'refused' ? done.why : done.kind, ...learned];
   }
 
-  for (const dialerFirst of [true, false]) {
-    it(`trusts a node of ${dialerFirst ? 'this' : 'an earlier'} release only with a valid proof`, async () => {
-      assert.deepEqual(await dial({ dialerFirst, key }), ['welcome']);
-      assert.deepEqual(await dial({ dialerFirst, key: otherKey }), ['wrong-key']);
-      assert.deepEqual(await dial({ dialerFirst, key, lastEpoch: 7 }), ['stale', 7]);
-      assert.deepEqual(await dial({ dialerFirst, key: otherKey, lastEpoch: 7 }), ['wrong-key']);
-    });
-  }
+  it('trusts a node only with a valid proof', async () => {
+    const dialerFirst = true;
+    assert.deepEqual(await dial({ dialerFirst, key }), ['welcome']);
+    assert.deepEqual(await dial({ dialerFirst, key: otherKey }), ['wrong-key']);
+    assert.deepEqual(await dial({ dialerFirst, key, lastEpoch: 7 }), ['stale', 7]);
+    assert.deepEqual(await dial({ dialerFirst, key: otherKey, lastEpoch: 7 }), ['wrong-key']);
+  });
+
+  it('refuses a node that proves its key with the challenge', async () => {
+    assert.deepEqual(await dial({ dialerFirst: false, key, lastEpoch: 7 }), ['too-old']);
+  });
 });

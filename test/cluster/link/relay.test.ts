@@ -3,17 +3,14 @@ import { must } from '../../../src/base/assert.ts';
 import { bytesToText, textToBytes } from '../../../src/base/text.ts';
 import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.ts';
 import type { Link } from '../../../src/cluster/link/api.ts';
-import { relayCapability } from '../../../src/cluster/link/relay.ts';
 import { StreamConnection, windowItems } from '../../../src/cluster/link/stream-connection.ts';
 import { patternedBytes, RecordingSink, createRequest } from '../../testing/conformance/link-pair.ts';
 import { introduce, type LinkNode, LinkWorld } from './link-world.ts';
 
-const relaying = { capabilities: [relayCapability] };
-
-/** `a` and `b` cannot dial. The nodes in `old` are of a release without relays. */
-async function startCut(old: readonly string[] = []) {
+/** `a` and `b` cannot dial. */
+async function startCut() {
   const world = new LinkWorld();
-  const add = (name: string): Promise<LinkNode> => world.add(name, old.includes(name) ? {} : relaying);
+  const add = (name: string): Promise<LinkNode> => world.add(name);
   const [a, b, c] = [await add('a'), await add('b'), await add('c')];
   a.connections.isCut = true;
   b.connections.isCut = true;
@@ -35,8 +32,8 @@ function refusalOf({ fault }: RecordingSink): string | undefined {
 }
 
 describe('a relay', () => {
-  it('carries a payload that is larger than all its windows, also to a node of an earlier release', async () => {
-    const { world, a, b, c } = await startCut(['b']);
+  it('carries a payload that is larger than all its windows', async () => {
+    const { world, a, b, c } = await startCut();
     const data = patternedBytes(5_000_000);
     b.links.serve('rpc', ({ stream, payload }) => {
       stream.nextAndComplete(new Uint8Array(0), payload.data().slice());
@@ -60,16 +57,9 @@ describe('a relay', () => {
     );
   });
 
-  it('is never a node of an earlier release', async () => {
-    const { a, c } = await startCut(['c']);
-    assert.equal(a.links.findLink('b'), undefined);
-    assert.equal(c.metrics.sum('scalebus_link_dropped_frames_total'), 0);
-    assert.deepEqual(c.events.toSorted(), ['up a@1', 'up b@1']);
-  });
-
   it('serves only members, and reaches only members', async () => {
     const { world, a, b, c } = await startCut();
-    const stranger = await world.add('stranger', relaying);
+    const stranger = await world.add('stranger');
     const link = await world.simulator.settle(stranger.links.direct.dial(c.links.self.address), 1000);
     const others = ['stranger', 'c', b.links.self.address, ''].map((name) => askToRelay(a.links.findLink('c'), name));
     const sinks = [askToRelay(link, 'b'), ...others];

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
-import { idempotencyCapability } from '../../../src/cluster/rpc/idempotency-key.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import { type Attempt, Bucket } from '../../../src/features/idempotency/machine/bucket.ts';
@@ -250,13 +249,10 @@ describe('a call with an idempotency key', () => {
     await assert.rejects(pay('b'), { code: 'too-large', details: { idempotency: 'not-kept' } });
   });
 
-  it('is rejected without a registry, by an earlier release, and where a key has no meaning', async () => {
+  it('is rejected without a registry, and where a key has no meaning', async () => {
     await start({});
     await assert.rejects(pay('a'), { code: 'unavailable', ran: false, message: /give the cluster a registry/ });
-    const { rpc, parts } = cluster.node('home');
-    const capabilities = parts.links().findLink('b')?.peer.capabilities;
-    assert.ok(capabilities instanceof Set && capabilities.delete(idempotencyCapability));
-    await assert.rejects(pay('b'), { code: 'incompatible' });
+    const { rpc } = cluster.node('home');
     const wrong = { code: 'invalid-options' };
     for (const idempotencyKey of ['', 'x'.repeat(256)]) await assert.rejects(pay('a', { idempotencyKey }), wrong);
     await assert.rejects(client().note(5, { idempotencyKey: 'k' }), wrong);

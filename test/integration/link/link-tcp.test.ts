@@ -13,7 +13,6 @@ import {
 } from '../../testing/conformance/link-pair.ts';
 import { TlsConnections } from '../../../src/io/transport/tls-connections.ts';
 import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.ts';
-import { relayCapability } from '../../../src/cluster/link/relay.ts';
 import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.ts';
 import type { Link } from '../../../src/cluster/link/api.ts';
 import { RsocketLink } from '../../../src/cluster/link/rsocket-link.ts';
@@ -50,7 +49,7 @@ describe('links over TCP', () => {
 
   it('runs TLS between the two ends of a relayed link', async () => {
     const waiter = realWaiter();
-    const options = { capabilities: [relayCapability], watchMs: 50, dialYieldMs: 10 };
+    const options = { watchMs: 50, dialYieldMs: 10 };
     const left = await startNode('node-a', { ...withTls('left'), options });
     const right = await startNode('node-b', { ...withTls('right'), options });
     const relay = await startNode('relay', { ...withTls('left'), options });

@@ -40,7 +40,7 @@ describe('node options', () => {
   });
 
   it('accept awakeMax with a unit', () => {
-    const given = [{ awakeMax: '500us' }, { awakeMax: '0.5ms' }, { awakeMaxUs: 500 }];
+    const given = [{ awakeMax: '500us' }, { awakeMax: '0.5ms' }];
     for (const options of given) assert.equal(resolve(options).awakeMaxUs, 500);
   });
 
@@ -52,17 +52,16 @@ describe('node options', () => {
     assert.equal(resolve({ profile: wan(), key, joinTimeoutMs: 5 }).joinTimeoutMs, 5);
   });
 
-  it('accept the loose values that untyped programs have always passed', () => {
-    const loose = (options: object): ReturnType<typeof resolve> => resolve(options);
-    assert.equal(loose({ rpc: { timeoutMs: null, select: null } }).rpc.timeoutMs, 10_000);
-    assert.deepEqual(loose({ nodes: [{ name: 'a', address: 'a:1', zone: 'north' }] }).nodes, [
-      { name: 'a', address: 'a:1' },
-    ]);
-    const tls = { ca: [Buffer.from(pem.ca), pem.ca], cert: Buffer.from(pem.cert), key: '' };
-    assert.deepEqual(loose({ registry: { etcd: { servers: 'a:1', tls } } }).registry.etcd?.tls, {
-      ca: `${pem.ca}\n${pem.ca}`,
-      cert: pem.cert,
-    });
+  it('refuse options that were removed', () => {
+    const removed: readonly (readonly [object, RegExp])[] = [
+      [{ drainIdle: '1s' }, /takes no option drainIdle/],
+      [{ stopOrder: 'modules-first' }, /takes no option stopOrder/],
+      [{ awakeMaxUs: 500 }, /takes no option awakeMaxUs; give .* awakeMax,/],
+      [{ rpc: { retry: { attemptsMax: 2 } } }, /takes no option attemptsMax/],
+      [{ nodes: [{ name: 'a', address: 'a:1', zone: 'north' }] }, /takes no option zone/],
+    ];
+    for (const [options, message] of removed)
+      assert.throws(() => resolve(options), { code: 'invalid-options', message });
   });
 
   it('ignore undefined, as in key: process.env.KEY', () => {
@@ -73,7 +72,7 @@ describe('node options', () => {
   });
 
   it('accept units, and the common retry format', () => {
-    const retry = { attempts: 2, backoff: '1s', delayMaxMs: 7000 } as const;
+    const retry = { attempts: 2, backoff: '1s', backoffMaxMs: 7000 } as const;
     const { drainMs, bus, registry, rpc } = resolve({
       drain: '1m',
       bus: { windowMax: '1MiB' },
@@ -81,8 +80,7 @@ describe('node options', () => {
       rpc: { timeoutMs: 1.5, retry },
     });
     assert.deepEqual([drainMs, bus.windowBytesMax, registry.heartbeatMs, rpc.timeoutMs], [60_000, 2 ** 20, 1000, 1.5]);
-    assert.deepEqual(rpc.retry, { attemptsMax: 2, baseMs: 1000, delayMaxMs: 7000 });
-    assert.throws(() => resolve({ rpc: { retry: { attempts: 2, attemptsMax: 3 } } }), /give only one/);
+    assert.deepEqual(rpc.retry, { attempts: 2, backoffMs: 1000, backoffMaxMs: 7000 });
   });
 
   it('accept every form of seed', () => {
@@ -253,11 +251,9 @@ function wrongOptions(): (readonly [string, NodeOptions, string])[] {
     ),
     ['rpc.servedMax', { rpc: { servedMax: '9' as unknown as number } }, 'give a number of at least 1'],
     ['rpc.breaker.openMs', { rpc: { breaker: { openMs: -1 } } }, 'give a time'],
-    ['rpc.retry.attemptsMax', { rpc: { retry: { attemptsMax: 0 } } }, 'give a number of at least 1'],
+    ['rpc.retry.attempts', { rpc: { retry: { attempts: 0 } } }, 'give a number of at least 1'],
     ...[0, 10_001].map((linksMax) => ['linksMax', { linksMax }, 'give an integer from 1'] as const),
     ...['500', '11ms', '1s'].map((awakeMax) => ['awakeMax', { awakeMax }, 'give a time'] as const),
-    ['awakeMax', { awakeMax: '1ms', awakeMaxUs: 5 }, 'give only one'],
-    ...[-1, 0.5, 10_001].map((awakeMaxUs) => ['awakeMaxUs', { awakeMaxUs }, 'give an integer from 0'] as const),
     ...[-1, 600_001].map((drainMs) => ['drainMs', { drainMs }, 'give a time from 0ms to 10m'] as const),
   ];
 }

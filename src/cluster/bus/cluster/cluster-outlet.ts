@@ -209,8 +209,7 @@ export class ClusterOutlet implements Outlet {
     if (receivers.peers.length + receivers.lanes.length === 0 && message.winners === undefined) return nothingSent;
     let event: OutEvent | undefined;
     try {
-      // If a peer runs an older release that cannot read the current encoding, the event is also encoded in the older,
-      // basic form.
+      // If a peer has another codec, the event is also encoded in the basic form.
       event = this.#encoder.encode(message, this.#peers.hasBasicPeers);
     } catch (error) {
       this.#onUnsendable(message.topic, error);

@@ -10,7 +10,6 @@ import type { BusCore } from '../bus-core.ts';
 import type { BusMetrics } from '../bus-metrics.ts';
 import type { Deliverer } from './deliverer.ts';
 import { type ReceivedEvent, InLane } from '../lanes/in-lane.ts';
-import { groupLoadCapability } from '../lanes/load-reporter.ts';
 import { LaneFeed } from './lane-feed.ts';
 import { readHello } from '../lanes/lane-hello.ts';
 import type { Peer } from './peer.ts';
@@ -79,13 +78,12 @@ export class LaneAcceptor {
       this.#reportGap(peer, key, { from: replacedWindow.last + 1, to: undefined });
     }
     const { clock, core, meter, deliverer } = this.#deps;
-    const readsLoads = stream.link.peer.capabilities.has(groupLoadCapability);
     const host = {
       clock,
       slices: this.#slices,
       decodeAhead: (event: ReceivedEvent) => deliverer.decodeAhead(peer, losslessSubscriber, event),
       onEvent: (event: ReceivedEvent) => deliverer.deliver(peer, losslessSubscriber, event),
-      findLoad: (group: string) => (readsLoads ? core.delivery.findLoad(group, losslessSubscriber) : undefined),
+      findLoad: (group: string) => core.delivery.findLoad(group, losslessSubscriber),
       onGap: (_: InLane, range: LostRange) => this.#reportGap(peer, key, range),
       onMalformed: () => this.#deps.onMalformed(peer),
       onError: (error: unknown) => this.#onError(peer, error),

@@ -45,7 +45,7 @@ export class PeerDirectory {
   readonly #deps: PeerDirectoryDeps;
   readonly #peers = new Map<string, Peer>();
   #nextWindowId = 1;
-  /** Number of peers that run an older release, which cannot decode all features of the value codec. */
+  /** Number of peers with another codec, which cannot decode all features of the value codec. */
   #basicEncodingPeerCount = 0;
 
   constructor(deps: PeerDirectoryDeps) {
@@ -53,7 +53,7 @@ export class PeerDirectory {
   }
 
   /**
-   * True if some peer runs an older release. Events must then also be encoded in a *basic* form, without the optional
+   * True if some peer has another codec. Events must then also be encoded in a *basic* form, without the optional
    * features of the value codec.
    */
   get hasBasicPeers(): boolean {

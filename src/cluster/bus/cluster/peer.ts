@@ -44,7 +44,7 @@ export class Peer {
   /** True while the failure detector suspects that the peer is down. */
   isSuspect = false;
   /**
-   * True if the peer runs an older release that cannot decode all features of the value codec, so that its events must
+   * True if the peer has another codec, and cannot decode all features of this node's, so that its events must
    * be encoded without them. This never changes within an epoch.
    */
   isBasic = false;

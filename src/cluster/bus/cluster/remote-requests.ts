@@ -288,8 +288,7 @@ function assertFits(link: Link, what: string, bytes: number): void {
 const flagIncludesUngrouped = 1;
 /**
  * Marks a *probe*, which runs no handler and only checks whether the node serves the topic. It is sent only to a node
- * that has announced a responder for just some topics of a pattern. Earlier releases, which do not know this flag,
- * never announce one.
+ * that has announced a responder for just some topics of a pattern.
  */
 const flagProbe = 2;
 

@@ -402,7 +402,6 @@ function buildGroups(rows: readonly PeerInterest[]): readonly PeerRouteGroup[] {
   return Array.from(groups, ([name, { strategy, members }]) => ({
     name,
     strategy,
-    hasOldName: [...members.values()].some(({ hasOldName }) => hasOldName === true),
     nodes: Array.from(members, ([peer, interest]) => {
       const peerLanes = memberLanes.filter((other) => other.peer === peer && other.group === name);
       return new PeerMember(
@@ -418,7 +417,7 @@ function buildGroups(rows: readonly PeerInterest[]): readonly PeerRouteGroup[] {
 /**
  * Nodes report commands and alarms to the device history on internal topics below `/scalebus/history/`. Only a
  * subscription that names those topics explicitly may get them, so one to `/**` must not. This is checked at the
- * sender, because a receiver of an earlier release would deliver them to every matching subscription.
+ * sender, so that they do not cross the network in vain.
  */
 function mayReceiveHistoryTopic(row: PeerInterest): boolean {
   if (row.kind === 'lane') return row.interest.patterns.some((text) => namesHistoryTopics(text));

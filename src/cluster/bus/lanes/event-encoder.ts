@@ -26,7 +26,7 @@ export interface NumberedTopic {
  * to that memory until it calls `releaseEncoded`.
  *
  * With `withBasic`, a second, *basic* form is encoded without the optional capabilities of the codec, for peers that
- * run an older release.
+ * have another codec.
  */
 export class EventEncoder {
   readonly #valueEncoder: LaneEncoder;

@@ -36,7 +36,6 @@ export function readHello(metadata: Uint8Array): LaneHello | undefined {
   const version = reader.u8();
   const windowId = reader.varint();
   const key = reader.text(32);
-  if (!reader.ok || version < wireVersionMin) return undefined;
-  // Older releases omit the `hasSent` byte.
-  return { key, windowId, hasSent: reader.remaining > 0 && reader.u8() === 1 };
+  const hasSent = reader.u8() === 1;
+  return reader.ok && version >= wireVersionMin ? { key, windowId, hasSent } : undefined;
 }

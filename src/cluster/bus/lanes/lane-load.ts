@@ -1,15 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
 import { findBusTenant } from '../../../base/tenant-names.ts';
-import type { Link } from '../../link/api.ts';
 import { tenantTurnsOf } from '../tenant-turns.ts';
-
-/**
- * A node announces this capability if it immediately acknowledges a tenant's event that goes to several groups. Older
- * nodes delay the acknowledgement by up to 100 ms, which would pause the tenant for that long. Events for them are
- * therefore charged with the weight 1 instead of `laneDeliveryWeight`, so that more can be in flight.
- */
-export const groupAcksCapability = 'group-acks-1';
 
 /**
  * A *delivery* is one event for one recipient, and is the unit in which a tenant's work is limited. One that travels to
@@ -47,13 +39,12 @@ export class LaneLoad {
    * Charges the event with sequence number `number`, for which the peer was chosen in `groupCount` groups. Ignores it
    * unless it belongs to a tenant and has at least two groups.
    */
-  add(number: number, topic: string, groupCount: number, link: Link | undefined): void {
+  add(number: number, topic: string, groupCount: number): void {
     const tenant = groupCount < 2 ? undefined : findBusTenant(topic);
     if (tenant === undefined) return;
-    const weight = link?.peer.capabilities.has(groupAcksCapability) === true ? laneDeliveryWeight : 1;
     this.#events.push({
       number,
-      releaseCharge: tenantTurnsOf(this.#clock).countUnacknowledged(tenant, groupCount * weight),
+      releaseCharge: tenantTurnsOf(this.#clock).countUnacknowledged(tenant, groupCount * laneDeliveryWeight),
     });
   }
 

@@ -4,12 +4,6 @@ import { writeLoadRecord } from '../machine/bus-frame.ts';
 import { ackDelayMs } from '../machine/receive-window.ts';
 
 /**
- * A publisher without this capability gets no reports. It compares only unacknowledged events, so the early
- * acknowledgements that carry the reports would make a stuck member look less busy than those on older nodes.
- */
-export const groupLoadCapability = 'group-load-1';
-
-/**
  * Reports to one publisher how busy this node's members of its `least-pending` groups are. An acknowledgement only says
  * that an event has arrived, so a member whose handlers never finish would otherwise look idle.
  *

@@ -35,7 +35,7 @@ export interface OutEvent {
   readonly encoder: LaneEncoder;
   /** Number of the encoder's definitions that the peer must have to decode the value. */
   definitions: number;
-  /** Encoding of the same event for peers with an older release, if there are any. */
+  /** Encoding of the same event for peers with another codec, if there are any. */
   readonly basic: OutEvent | undefined;
   /** Groups for which the publisher chose the receiving node. */
   readonly won: readonly string[] | undefined;

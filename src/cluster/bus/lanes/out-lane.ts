@@ -190,7 +190,7 @@ export class OutLane implements LaneStreamOwner {
       return false;
     }
     this.accepted += event.count;
-    if (event.won !== undefined) this.#tenantCharges.add(number, event.topic, event.won.length, this.#link);
+    if (event.won !== undefined) this.#tenantCharges.add(number, event.topic, event.won.length);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
     // Write early in a long turn, so that the link can send and the peer can read while this side keeps publishing.

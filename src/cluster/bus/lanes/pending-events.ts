@@ -10,7 +10,6 @@ import { MemberProgress } from '../member-progress.ts';
  * *load* that the peer has last reported, which is the number of events that its members have queued or running.
  *
  * A report travels in the frame of an acknowledgement, so an event moves from the first part to the second in one step.
- * Nodes up to release 0.3.0 report no load, and only the first part counts for them.
  *
  * The members have made *progress* when the load falls, or when events are acknowledged that have not raised it.
  */

@@ -45,7 +45,7 @@ export const recordKind = {
 /** The result of an event, as its receiver reports it. */
 export const handledCode = {
   done: 0,
-  /** A handler threw. Older nodes also send it for `dropped`. */
+  /** A handler threw. */
   failed: 1,
   /**
    * The receiver has no matching subscription any more. No handler ran, so the event's groups may choose another
@@ -57,9 +57,9 @@ export const handledCode = {
    * be resent.
    */
   partial: 3,
-  /** A subscription dropped the event, or a group lost its member. Older nodes read it as `failed`. */
+  /** A subscription dropped the event, or a group lost its member. */
   dropped: 4,
-  /** Handlers threw errors that the same event would cause again. Older nodes read it as `failed`. */
+  /** Handlers threw errors that the same event would cause again. */
   invalid: 5,
 } as const;
 

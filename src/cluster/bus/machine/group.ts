@@ -5,7 +5,7 @@
  */
 import { findRendezvous } from '../../../base/rendezvous.ts';
 import type { Random } from '../../../base/random.ts';
-import type { CurrentGroupStrategy, GroupStrategy } from '../api.ts';
+import type { CurrentGroupStrategy } from '../api.ts';
 
 /** A possible receiver of a group's event: a node with members of the group, or one member on a node. */
 export interface Candidate {
@@ -153,10 +153,4 @@ function isOlder(left: Candidate, right: Candidate): boolean {
 function isLessLoaded(left: Candidate, right: Candidate): boolean {
   if (left.isFull !== right.isFull) return right.isFull;
   return left.inFlight / left.members < right.inFlight / right.members;
-}
-
-/** The name that a strategy had in the first release. */
-export function legacyNameOf(strategy: CurrentGroupStrategy): GroupStrategy {
-  if (strategy === 'by-key') return 'hashed';
-  return strategy === 'least-pending' ? 'least-in-flight' : strategy;
 }

@@ -19,7 +19,7 @@ import { type CurrentGroupStrategy, groupStrategies } from '../api.ts';
  *     e PATTERN                events: number of subscriptions outside groups, and the groups
  *     r PATTERN                requests: the same for responders
  *     b LANE                   a subscription with its own lane: its patterns
- *     m LANE                   the same for a group member, in addition to the `e` rows, which older releases use
+ *     m LANE                   the same for a group member, in addition to the `e` rows
  *     x BUCKET INDEX PATTERN   events whose segment INDEX has one of these hashes
  *     h BUCKET                 events whose topic has one of these hashes: many topics in few rows
  *
@@ -87,8 +87,6 @@ export interface PatternInterest {
 export interface GroupInterest {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
-  /** True if the group's first member specified the strategy by its legacy name. */
-  readonly hasOldName?: boolean;
   /** Creation number of the node's oldest member. A smaller number is older. */
   readonly order: number;
   readonly members: number;
@@ -117,13 +115,15 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
     writer.varint(order);
     writer.varint(members);
   }
-  // Optional flag bytes, one for the row and one for each group. Older releases stop reading before them.
-  const flags = [interest.isUnsure, ...interest.groups.map(({ hasOldName }) => hasOldName)];
   const { ids = [], partitions } = interest;
-  // The ids, the versions and the partitions follow. Each of these parts is written if it, or a later one, has content.
+  // The flags, the ids, the versions and the partitions follow. Each part is written if it, or a later one, has content.
   const hasVersions = partitions !== undefined || interest.groups.some(({ version }) => version !== undefined);
   const hasIds = hasVersions || ids.length > 0;
-  if (hasIds || flags.includes(true)) for (const flag of flags) writer.u8(flag === true ? 1 : 0);
+  if (hasIds || interest.isUnsure === true) {
+    writer.u8(interest.isUnsure === true ? 1 : 0);
+    // Each group has a flag byte too, in which no flag is defined.
+    writer.bytes(new Uint8Array(interest.groups.length));
+  }
   if (hasIds) writer.varint(ids.length);
   for (const id of ids) writer.text(id);
   if (hasVersions) for (const { version = '' } of interest.groups) writer.text(version);
@@ -179,14 +179,13 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
   if (!reader.ok) return undefined;
   const readFlag = (): boolean => reader.remaining > 0 && (reader.u8() & 1) === 1;
   const isUnsure = readFlag();
-  const oldNameFlags = parsedGroups.map(readFlag);
+  parsedGroups.forEach(readFlag);
   const ids = readIds(reader);
   const groups: GroupInterest[] = [];
-  for (const [index, group] of parsedGroups.entries()) {
+  for (const group of parsedGroups) {
     const version = reader.remaining > 0 ? reader.text(nameBytesMax) : '';
     if (group === undefined) continue;
-    const hasOldName = oldNameFlags[index] === true;
-    groups.push({ ...group, ...(hasOldName && { hasOldName }), ...(version !== '' && { version }) });
+    groups.push({ ...group, ...(version !== '' && { version }) });
   }
   const partitions = readPartitions(reader);
   return {

@@ -101,9 +101,7 @@ export class PatternSummary {
    * pattern gets a row of its own.
    */
   #findWildcardPosition(pattern: string, segments: readonly string[]): RowPosition | undefined {
-    // Older nodes ignore a hash row whose pattern contains a Unicode line separator, so such a pattern gets no template
-    // and needs a row of its own.
-    const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
+    const templates = toTemplates(pattern, segments);
     let template = templates.find(({ text }) => this.#hashedTemplates.has(text));
     if (template === undefined && this.#wildcardRowCount + this.#hashedTemplates.size >= wildcardsMax) return undefined;
     template ??= templates.find(({ text }) => this.#candidateTemplates.has(text));

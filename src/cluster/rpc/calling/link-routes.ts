@@ -65,8 +65,8 @@ export class LinkRoutes implements CallRoutes {
 type Headers = Readonly<Record<string, string>>;
 
 /**
- * Drops the OpenTelemetry header `baggage` if it makes the headers too long for a peer of an earlier release. Such a
- * peer counts baggage against the ordinary size limit, and would reject the call.
+ * Drops the OpenTelemetry header `baggage` if it makes the headers too long for a peer without `traceCapability`. Such
+ * a peer counts baggage against the ordinary size limit, and would reject the call.
  */
 function headersFor({ peer }: Link, headers: Headers): Headers {
   if (peer.capabilities.has(traceCapability) || headers['baggage'] === undefined) return headers;

@@ -186,7 +186,7 @@ export class RpcClients implements PoolContext {
 
   /**
    * Says how calls with this contract treat instances that do not satisfy its version. A call by name has no version of
-   * its own, and built-in services negotiate with earlier releases themselves.
+   * its own, and built-in services keep their version across releases.
    */
   findVersionPolicy({ name, hash }: ServiceDescription): PoolParts['otherVersions'] {
     if (hash === noHash || isSystemService(name)) return 'use';
@@ -281,7 +281,7 @@ export class RpcClients implements PoolContext {
         : read(callRetryField, options.retry, { ownerName: 'a client', path: ['retry'] });
     // The callers of built-in services handle a missing instance themselves, for example by finding the next leader.
     const waitsForInstance =
-      clientOverrides.attemptsMax !== undefined || (this.#options.waitsForInstance && !isSystemService(service));
+      clientOverrides.attempts !== undefined || (this.#options.waitsForInstance && !isSystemService(service));
     return new RetryPolicy({ ...this.#options.retry, ...clientOverrides }, this.#deps.random, waitsForInstance);
   }
 }

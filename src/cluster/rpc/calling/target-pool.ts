@@ -2,7 +2,6 @@ import { ClusterError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/clock.ts';
 import { isSystemService } from '../../access/system-names.ts';
 import { isEdgeInstance } from '../edge-instance.ts';
-import { idempotencyCapability } from '../idempotency-key.ts';
 import type { Balancer } from '../machine/balance.ts';
 import { satisfiesVersion } from '../machine/versions.ts';
 import type { ServiceDescription, ServiceInstance } from '../api.ts';
@@ -88,7 +87,7 @@ export class TargetPool {
     if (options.idempotencyKey !== undefined) {
       candidates = candidates.filter(supportsIdempotencyKeys);
       if (candidates.length === 0) {
-        const text = `no instance of ${this.#parts.expected.name} takes an idempotency key; it needs a node of this release in this cluster`;
+        const text = `no instance of ${this.#parts.expected.name} takes an idempotency key; it needs a node in this cluster`;
         return new ClusterError('incompatible', text);
       }
     }
@@ -233,7 +232,7 @@ function preferOwnCluster(targets: readonly Target[]): readonly Target[] {
  * calling user is not sent there, so the keys of different users would collide.
  */
 function supportsIdempotencyKeys({ instance, isLocal, link }: Target): boolean {
-  return !isEdgeInstance(instance) && (isLocal || link?.peer.capabilities.has(idempotencyCapability) === true);
+  return !isEdgeInstance(instance) && (isLocal || link?.peer.role === 'peer');
 }
 
 function hasUnavailable(targets: readonly Target[], now: MonotonicMs): boolean {

@@ -12,7 +12,7 @@ export interface Candidate {
   readonly latencyMs: number;
 }
 
-/** The built-in strategies. `rendezvous` is the old name of `by-key`. */
+/** The built-in strategies. `rendezvous` is another name of `by-key`. */
 export const strategies = [
   'local-first',
   'random',
@@ -30,7 +30,7 @@ export const strategies = [
  * - `round-robin`: in turn
  * - `least-pending`: of two random instances, the one with fewer open calls
  * - `lowest-latency`: the faster of two random instances
- * - `by-key`: the same node for the same key. `rendezvous` is its deprecated name
+ * - `by-key`: the same node for the same key. `rendezvous` is another name for it
  */
 export type Strategy = (typeof strategies)[number];
 

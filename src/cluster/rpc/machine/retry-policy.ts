@@ -6,11 +6,11 @@ import { retryDelayMs } from '../../../base/time/backoff.ts';
 /** How failed calls are repeated. */
 export interface RetryOptions {
   /** Number of attempts, the first included. 1 means no retries. */
-  readonly attemptsMax: number;
+  readonly attempts: number;
   /** Delay before the first retry. It doubles with each further one. */
-  readonly baseMs: number;
+  readonly backoffMs: number;
   /** Longest delay. */
-  readonly delayMaxMs: number;
+  readonly backoffMaxMs: number;
   /** Maximum retries as a percentage of calls, so that retries cannot make an overload much worse. */
   readonly budgetPercent: number;
   /** Maximum number of retries that can accumulate as unused budget. */
@@ -19,9 +19,9 @@ export interface RetryOptions {
 
 /** Defaults: four attempts within a few hundred milliseconds, and at most 20 % more traffic. */
 export const retryDefaults: RetryOptions = {
-  attemptsMax: 4,
-  baseMs: 20,
-  delayMaxMs: 1000,
+  attempts: 4,
+  backoffMs: 20,
+  backoffMaxMs: 1000,
   budgetPercent: 20,
   budgetMax: 64,
 };
@@ -95,7 +95,7 @@ export class RetryPolicy {
 
   /** Returns the delay before the next attempt, or `undefined` when there is to be none. */
   decide(failure: AttemptFailure): number | undefined {
-    if (failure.attempt >= this.#options.attemptsMax || !this.#isRetryable(failure)) return undefined;
+    if (failure.attempt >= this.#options.attempts || !this.#isRetryable(failure)) return undefined;
     const isExemptFromBudget = failure.notExecuted && failure.code !== 'overloaded' && !mayHaveRun(failure.code);
     if (!isExemptFromBudget) {
       if (this.#budget < 1) return undefined;
@@ -103,7 +103,7 @@ export class RetryPolicy {
     }
     // Another node may accept what one has rejected, so the first retry has no delay.
     if (failure.code === 'not-executed' && failure.attempt === 1) return 0;
-    const { baseMs: backoffMs, delayMaxMs: backoffMaxMs } = this.#options;
+    const { backoffMs, backoffMaxMs } = this.#options;
     return retryDelayMs({ backoffMs, backoffMaxMs }, failure.attempt - 1, this.#random);
   }
 

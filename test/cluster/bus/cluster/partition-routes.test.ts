@@ -64,7 +64,7 @@ describe('the partitions in an interest row', () => {
     { index: 0, count: 2, keyLevels: 0, keyAfter: [] },
   ];
 
-  it('follow everything that older releases read', () => {
+  it('follow the other fields', () => {
     for (const groups of [[], [{ name: 'g', strategy: 'random', order: 1, members: 2 } as const]]) {
       for (const ids of [undefined, ['stream']]) {
         const row = { plain: 1, ...(ids && { ids }), groups };

@@ -256,13 +256,12 @@ describe('protocol/bus interest rows', () => {
     }
   });
 
-  it('carry their flags in bytes after those that earlier releases read', () => {
-    const [plain, old] = ['g', 'h'].map((name) => ({ name, strategy: 'by-key' as const, order: 0, members: 1 }));
-    assert.ok(plain !== undefined && old !== undefined);
-    const marked = { plain: 1, groups: [plain, { ...old, hasOldName: true }], isUnsure: true };
-    const before = writePatternInterest({ plain: 1, groups: [plain, old] });
-    assert.deepEqual([...writePatternInterest(marked)], [...before, 1, 0, 1]);
-    assert.deepEqual(readPatternInterest(writePatternInterest(marked)), marked);
+  it('carry a flag byte for the row and for each group', () => {
+    const groups = ['g', 'h'].map((name) => ({ name, strategy: 'by-key' as const, order: 0, members: 1 }));
+    const marked = { plain: 1, groups, isUnsure: true };
+    const before = writePatternInterest({ plain: 1, groups });
+    assert.deepEqual([...writePatternInterest(marked)], [...before, 1, 0, 0]);
+    assert.deepEqual(readPatternInterest(Uint8Array.from([...before, 1, 0, 1])), marked);
   });
 
   it('carry subscription ids after the flags, and ignore truncated ids', () => {

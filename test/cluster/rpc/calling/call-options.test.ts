@@ -171,8 +171,8 @@ describe('the options of calls', () => {
     ],
     'a client that chooses nohow': [() => caller.client(echo, given({ select: 'x' })), /select: give one of/],
     'retries that are no number': [
-      () => caller.client(echo, { retry: { attemptsMax: Number.NaN } }),
-      /retry\.attemptsMax: .* not NaN/,
+      () => caller.client(echo, { retry: { attempts: Number.NaN } }),
+      /retry\.attempts: .* not NaN/,
     ],
     'handlers that lack one': [() => caller.register(echo, given({ one: () => 1 })), /give a function for many/],
     'a handler that nothing calls': [

@@ -125,7 +125,7 @@ describe('reachable service instances', () => {
     assert.match(none.message, /select chose none of 2 instances of clock/);
   });
 
-  it('are also selected by key under the legacy name of the strategy', async () => {
+  it('are also selected by key under the other name of the strategy', async () => {
     const { rpc } = await cluster.add('caller');
     for (const name of ['a', 'b', 'c']) (await cluster.add(name)).rpc.register(v20, { read: () => name });
     await simulator.runAsync(100);

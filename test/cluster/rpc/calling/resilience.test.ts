@@ -30,7 +30,7 @@ describe('calls at their limits', () => {
     const { rpc } = await cluster.add('caller', { inFlightMax: 2 });
     serve((await cluster.add('a')).rpc, 'a');
     await simulator.runAsync(50);
-    const client = rpc.client(counterService, { retry: { attemptsMax: 1 } });
+    const client = rpc.client(counterService, { retry: { attempts: 1 } });
     const hanging = [client.ask('hang'), client.ask('hang')].map((one) => one.catch(codeOf));
     await simulator.runAsync(10);
     assert.equal(await settle(client.ask('now').catch(codeOf)), 'overloaded');
@@ -91,7 +91,7 @@ describe('calls at their limits', () => {
     for (const name of ['a', 'b', 'c']) serve((await cluster.add(name)).rpc, name);
     await simulator.runAsync(50);
     const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
-    const client = rpc.client(counterService, { select: 'rendezvous', retry: { attemptsMax: 2 } });
+    const client = rpc.client(counterService, { select: 'rendezvous', retry: { attempts: 2 } });
     const before = new Map<string, string>();
     for (const key of keys) before.set(key, await settle(client.ask('now', { key })));
     const ofA = keys.filter((key) => before.get(key) === 'a');
@@ -106,7 +106,7 @@ describe('calls at their limits', () => {
       if (was === 'a') assert.ok(!answers.includes('a') && new Set(answers).size === 1, answers.join());
       else assert.deepEqual(answers, [was, was]);
     }
-    const random = rpc.client(counterService, { select: 'random', retry: { attemptsMax: 2 } });
+    const random = rpc.client(counterService, { select: 'random', retry: { attempts: 2 } });
     for (let index = 0; index < 100; index += 1) {
       assert.notEqual(await settle(random.ask('now')), 'a');
       assert.notDeepEqual(await settle(collect(random.list('now'))), ['a']);
@@ -115,7 +115,7 @@ describe('calls at their limits', () => {
 
   it('open the circuit breaker for an unresponsive peer, and try it again later', async () => {
     const breaker = { callsMin: 4, failurePercent: 50, openMs: 2000 };
-    const { rpc } = await cluster.add('caller', { breaker, retry: { attemptsMax: 1 } });
+    const { rpc } = await cluster.add('caller', { breaker, retry: { attempts: 1 } });
     serve((await cluster.add('a')).rpc, 'a');
     await simulator.runAsync(50);
     const client = rpc.client(counterService);
@@ -156,7 +156,7 @@ describe('calls at their limits', () => {
     });
     serve(server, 'a');
     await simulator.runAsync(50);
-    const client = rpc.client(counterService, { retry: { attemptsMax: 4, budgetPercent: 10, budgetMax: 5 } });
+    const client = rpc.client(counterService, { retry: { attempts: 4, budgetPercent: 10, budgetMax: 5 } });
     for (let index = 0; index < 100; index += 1) await settle(client.again('now').catch(codeOf));
     // 100 first attempts, 5 retries saved up and a tenth of the calls.
     assert.ok(refused > 105 && refused <= 116, `${refused} attempts`);

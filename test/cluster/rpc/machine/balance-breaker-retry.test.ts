@@ -68,7 +68,7 @@ describe('retry policy', () => {
     const again = { ...failure, idempotent: true, attempt: 2 };
     const delays: number[] = [];
     for (let seed = 1; seed <= 200; seed += 1) {
-      delays.push(new RetryPolicy({ ...retryDefaults, baseMs: 50 }, new SeededRandom(seed)).decide(again) ?? 0);
+      delays.push(new RetryPolicy({ ...retryDefaults, backoffMs: 50 }, new SeededRandom(seed)).decide(again) ?? 0);
     }
     const [least, most] = [Math.min(...delays), Math.max(...delays)];
     assert.ok(least >= 50 && least < 60 && most > 90 && most <= 100, `${least} to ${most}`);

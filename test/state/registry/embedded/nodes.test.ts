@@ -202,7 +202,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     const note = (text: string): void => void lines.push(text);
     const logger = { ...silentLogger, warn: note, error: note };
     // Without this option, the slow module would get a warning that names it.
-    const { cluster, names } = await startVoters(3, { logger, stopOrder: 'handlers-first' });
+    const { cluster, names } = await startVoters(3, { logger });
     const last = cluster.node('v2');
     last.parts.onStop('slow', () => waitUntilLost(last));
     await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
