@@ -7,9 +7,6 @@
 
 const rowVersion = 1;
 
-/** The capability with which a node announces, in the handshake of each link, that it can take part in placement. */
-export const placementCapability = 'placement';
-
 /** The row that says whether a node takes part. Every node has it. */
 export const nodeRowKey = 'node';
 

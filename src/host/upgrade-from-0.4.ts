@@ -73,4 +73,13 @@ export const capabilitiesFor040: readonly string[] = [
   'clock',
   'group-acks-1',
   'group-load-1',
+  'group-only-1',
+  'placement',
+  'object-headers-1',
+  'partitions-1',
+  'job-streams-1',
+  'job-controls-1',
+  'mqtt-settled-1',
+  'mqtt-late-retain-1',
+  'exempt-commits-1',
 ];

@@ -15,20 +15,8 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.ts';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.ts';
-import { groupOnlyCapability } from '../cluster/bus/bypass-mark.ts';
-import {
-  replicationCapability,
-  dataDirectoryCapability,
-  exemptCommitsCapability,
-  jobControlsCapability,
-  jobStreamsCapability,
-  lateRetainCapability,
-  objectHeadersCapability,
-  outdatedReportsCapability,
-  settledSessionsCapability,
-  partitionsCapability,
-} from '../host/member-traits.ts';
-import { nodeRowKey, nodeRowValue, placementCapability } from '../host/placement-node-row.ts';
+import { dataDirectoryCapability, replicationCapability } from '../host/member-traits.ts';
+import { nodeRowKey, nodeRowValue } from '../host/placement-node-row.ts';
 import { traceCapability } from '../cluster/rpc/call-metadata.ts';
 import { NodeRpc } from '../cluster/rpc/node-rpc.ts';
 import { SharedTables } from '../cluster/table/shared-tables.ts';
@@ -335,23 +323,12 @@ function createLinks(
       authenticate: options.authenticate,
       logIn: options.logIn,
       connectAccount: (account, end) => parts.accounts.connect(account, end),
-      // The protocol features that this node announces in its handshake, so that peers of other releases use only
-      // those.
+      // What this node supports, and how it is set up. The handshake adds `memberCapability`.
       capabilities: [
         ...parts.codec.capabilities,
         ...capabilitiesOf(createEngine),
         traceCapability,
         ...capabilitiesFor040,
-        placementCapability,
-        groupOnlyCapability,
-        objectHeadersCapability,
-        partitionsCapability,
-        jobStreamsCapability,
-        settledSessionsCapability,
-        lateRetainCapability,
-        jobControlsCapability,
-        exemptCommitsCapability,
-        outdatedReportsCapability,
         `${labelCapability}${options.label}`,
         ...(isOwnAddress && options.nodes === undefined ? [ownAddressCapability] : []),
         ...(options.data === undefined ? [] : [dataDirectoryCapability]),

@@ -87,6 +87,20 @@ describe('a node from before 0.4.0', () => {
   });
 });
 
+describe('the hello of a member', () => {
+  it('has every capability that 0.4.0 announces', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    await cluster.startAll();
+    const { links } = hostOf(cluster.node('a')).clusterParts;
+    await cluster.until(() => links.findLink('b') !== undefined);
+    // A link lists only what both options name, so `memberCapability` is not among these.
+    const expected = `call-trace-1 clock exempt-commits-1 group-acks-1 group-load-1 group-only-1 has:label:scalebus
+      idempotency-1 job-controls-1 job-streams-1 mqtt-late-retain-1 mqtt-settled-1 object-headers-1 own-address
+      partitions-1 placement relay rsocket-long shapes-1`;
+    assert.deepEqual([...(links.findLink('b')?.peer.capabilities ?? [])].toSorted(), expected.split(/\s+/));
+  });
+});
+
 describe('the option refuseOldHandshake', () => {
   it('is accepted, and nodes with either value form one cluster', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);

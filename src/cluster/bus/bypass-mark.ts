@@ -18,9 +18,6 @@ export const bypassHeader = 'mqtt-bypass';
  */
 export const groupOnlyMark = 'group-only';
 
-/** A peer without this capability would ignore `groupOnlyMark`, and deliver the event twice. */
-export const groupOnlyCapability = 'group-only-1';
-
 /**
  * Creates the value of `bypassHeader`. The mark begins with a hash of the topic, and is ignored on any other topic, so
  * that a copy of the header in another event skips nothing.
