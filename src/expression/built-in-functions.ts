@@ -79,7 +79,7 @@ function isoTimeInZone(time: unknown, zone: unknown): string {
 
 function textToTimestamp(text: string): number | undefined {
   if (/^\d+$/.test(text)) return findEpochMs(Number(text));
-  // Earlier releases accepted every format of this length that JavaScript can parse.
+  // Stored rules rely on every format of this length that JavaScript can parse.
   return findIsoTimeMs(text) ?? (text.length >= 20 && text.length <= 30 ? textToTime(text) : undefined);
 }
 

@@ -102,7 +102,7 @@ function findPatternWarning(pattern: ASTNode | undefined): string | undefined {
     const { whySlow } = toPattern(pattern.args);
     return whySlow && `this pattern can hold up the node: it runs in the engine of JavaScript, because ${whySlow}`;
   } catch (error) {
-    // Only a warning: earlier releases started such a rule, and failed only the messages that reached the pattern.
+    // Only a warning, so that a stored rule still starts. Only the messages that reach the pattern fail.
     return errorText(error);
   }
 }

@@ -20,8 +20,8 @@ export interface Pattern {
 const patterns = new BoundedMap<string, Pattern>(256);
 
 /**
- * Compiles a pattern with RE2, as CEL specifies. Earlier releases used JavaScript's engine, so a pattern that is valid
- * in JavaScript keeps its JavaScript meaning. Throws if neither engine accepts the pattern.
+ * Compiles a pattern with RE2, as CEL specifies. A pattern that is valid in JavaScript keeps its JavaScript meaning, on
+ * which stored rules rely. Throws if neither engine accepts the pattern.
  */
 export function toPattern(source: string): Pattern {
   const pattern = patterns.get(source) ?? compile(source);

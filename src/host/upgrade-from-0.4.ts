@@ -83,3 +83,6 @@ export const capabilitiesFor040: readonly string[] = [
   'mqtt-late-retain-1',
   'exempt-commits-1',
 ];
+
+/** Added to a query for the alarms that a node owns. Without it, 0.4.0 does not limit the size of its response. */
+export const alarmQueryFor040 = { mayCut: true } as const;

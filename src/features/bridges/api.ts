@@ -105,11 +105,8 @@ export interface BridgeInfo {
   readonly type: string;
   /** The worst state of its parts. */
   readonly state: BridgeState;
-  /**
-   * True if every part is connected and can write. The queue fills either way. Absent in responses from nodes of an
-   * earlier release.
-   */
-  readonly ready?: boolean;
+  /** True if every part is connected and can write. The queue fills either way. */
+  readonly ready: boolean;
   /** The error of the first part that cannot write. */
   readonly trouble?: string;
   /** The sum over the parts that respond. */

@@ -10,7 +10,6 @@ import { normalizeTopic } from '../../base/topic.ts';
 import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.ts';
 import { checkAppendOptions } from '../../state/streams/api/engine.ts';
 import type { HostNode } from '../../host/host-node.ts';
-import { nodesOf } from '../../host/operations/call-nodes.ts';
 
 type Command = 'pause' | 'resume' | 'replay';
 
@@ -22,7 +21,7 @@ export interface SentMessage {
   /**
    * If true, the call only resolves once the queue has stored the message, even if the bridge's `ack` setting would
    * confirm it earlier. A rule sets this for an output that must not be lost, and retries it with the same id. The flag
-   * is not in `options`, because an earlier release rejects unknown options.
+   * is not in `options`, which come from programs.
    */
   readonly isKept?: true | undefined;
 }
@@ -35,33 +34,27 @@ interface RetainedQuery {
 /**
  * The RPC service between the nodes that run a bridge, which carries events to an external system. Each node registers
  * one instance for each bridge that it runs, with the bridge's name as the instance id.
- *
- * During a rolling upgrade, some nodes run an earlier release, which does not have all of these methods.
  */
 const peersContract = defineService('scalebus.bridge-peers', {
   version: '1.0.0',
   methods: {
     report: call<void, NodeReport>({ idempotent: true }),
     command: call<Command, number>(),
-    // Not a `Command`, because an earlier release treats every unknown command as `resume`.
     skip: call<void, number>(),
     send: call<SentMessage>(),
     receipts: call<readonly Receipt[]>({ idempotent: true }),
     // `queues` and `retained` let another bridge find the retained MQTT messages that are still queued for a server.
-    // The input of `queues` is the id of that server, and it returns `undefined` unless this bridge sends there. An
-    // earlier release has neither method.
+    // The input of `queues` is the id of that server, and it returns `undefined` unless this bridge sends there.
     queues: call<string, readonly QueueState[] | undefined>({ idempotent: true }),
     retained: call<RetainedQuery, FoundRetained | undefined>({ idempotent: true }),
-    // The input of the next three methods is a timeout in milliseconds. They are only called for the internal bridges
-    // of features, such as the one with which the device history writes to a database.
+    // The input of the next two methods is a timeout in milliseconds. They are only called for the internal bridges of
+    // features, such as the one with which the device history writes to a database.
     //
     // `flush` returns true once the events that this node has accepted are in their queues.
     flush: call<number, boolean>({ idempotent: true }),
-    // Waits until the queues are sent. Returns, for each queue, the wall time before which all messages are delivered
-    // or dropped.
-    awaitSent: call<number, readonly number[]>({ idempotent: true }),
-    // Like `awaitSent`, but ignores the message keys that are on hold because the part of the server that stores them
-    // is down, and returns those keys. An earlier release has only `awaitSent`.
+    // Waits until the queues are sent, apart from the message keys that are on hold because the part of the server that
+    // stores them is down. Returns, for each queue, those keys and the wall time before which all other messages are
+    // delivered or dropped.
     awaitPassing: call<number, readonly SentState[]>({ idempotent: true }),
   },
 });
@@ -130,12 +123,8 @@ export class BridgePeers implements OtherBridges {
           sendsTo(bridge, serverId) ? Array.from(bridge.runners.values(), (runner) => runner.queueState()) : undefined,
         retained: (query, { signal }) => readLocalRetained(bridge, query, signal),
         flush: (waitMs) => bridge.intake.flush(waitMs),
-        awaitSent: (waitMs) =>
-          Promise.all(
-            Array.from(bridge.runners.values(), async (runner) => (await runner.awaitSent(waitMs, false)).untilMs),
-          ),
         awaitPassing: (waitMs) =>
-          Promise.all(Array.from(bridge.runners.values(), (runner) => runner.awaitSent(waitMs, true))),
+          Promise.all(Array.from(bridge.runners.values(), (runner) => runner.awaitSent(waitMs))),
       },
       { id: bridge.file.name },
     );
@@ -222,13 +211,9 @@ export class BridgePeers implements OtherBridges {
     const flushes = await Promise.allSettled(nodes.map((node) => this.#client.flush(waitMs, { ...options, node })));
     const isQueued = flushes.every((flush) => flush.status === 'fulfilled' && flush.value);
     const responsive = nodes.filter((_, index) => flushes[index]?.status === 'fulfilled');
-    const nodesWithAwaitPassing = new Set(nodesOf(this.#rpc, peersContract, 'awaitPassing'));
-    const awaitNode = async (node: string): Promise<readonly SentState[]> => {
-      if (nodesWithAwaitPassing.has(node)) return this.#client.awaitPassing(waitMs, { ...options, node });
-      const times = await this.#client.awaitSent(waitMs, { ...options, node });
-      return times.map((untilMs) => ({ untilMs, waitingKeys: [] }));
-    };
-    const responses = await Promise.allSettled(responsive.map(awaitNode));
+    const responses = await Promise.allSettled(
+      responsive.map((node) => this.#client.awaitPassing(waitMs, { ...options, node })),
+    );
     const states = responses.flatMap((one) =>
       one.status === 'fulfilled' ? one.value : { untilMs: 0, waitingKeys: [] },
     );

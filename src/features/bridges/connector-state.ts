@@ -38,8 +38,8 @@ export interface ConnectorState {
   /** The message keys whose work is unfinished. */
   readonly keys: readonly string[];
   /**
-   * Replaces the state with a result of `toStored` when this node starts to run the part. `isOutdated` is true if an
-   * earlier release, which ignores the state, has delivered messages since it was stored.
+   * Replaces the state with a result of `toStored` when this node starts to run the part. `isOutdated` is true if
+   * messages were delivered after it was stored, without an update of the state.
    */
   load(stored: unknown, owner: ConnectorStateOwner, isOutdated: boolean): void;
   /** Returns the state as a JSON value, or `undefined` if nothing is unfinished. */

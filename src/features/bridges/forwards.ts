@@ -78,18 +78,17 @@ const topicsMax = 100_000;
  * fingerprints of all forwards that matched when it was queued, and the index of its own forward in that list.
  * - If the same forwards still match, the index is used directly.
  * - Otherwise `findRouteAfterEdit` finds the edited version of the forward, and the mapping fails if there is none.
- * - The mark of a record from an earlier release has no fingerprints. They are taken from `past`, the stored history of
- *   the forwards.
+ * - A stored mark can lack the fingerprints. `#readMark` then infers them from `past`, the history of the forwards.
  */
 export class Forwards {
   readonly #forwards: readonly Forward[];
   readonly #matchesByTopic = new Map<string, readonly Match[]>();
   readonly #fallbackFingerprints: string;
-  readonly #findPast: ReturnType<typeof readPastForwards> | undefined;
+  readonly #findPast: ReturnType<typeof readPastForwards>;
 
-  constructor(forwards: readonly Forward[], past?: readonly PastForwards[]) {
+  constructor(forwards: readonly Forward[], past: readonly PastForwards[] = []) {
     this.#fallbackFingerprints = `${findFallbackIndex(forwards)}:${joinFingerprints(forwards)}`;
-    this.#findPast = past && readPastForwards(past);
+    this.#findPast = readPastForwards(past);
     this.#forwards = forwards;
   }
 
@@ -108,19 +107,13 @@ export class Forwards {
       : [{ route, forward, captures: {}, routeFingerprints: this.#fallbackFingerprints }];
   }
 
-  /**
-   * Returns the headers of a record with a complete route mark. For a record from an earlier release, the mark is
-   * completed from the forwards that applied when it was queued.
-   */
-  completeHeaders({ topic, headers, sequence }: StreamEvent): StringMap {
-    const mark = readRouteMark(headers);
-    if (mark.routeFingerprints !== undefined) return headers;
-    const queuedFingerprints = this.#inferFingerprints(topic, sequence, mark);
+  /** Returns the headers of a record with a complete route mark. */
+  completeHeaders(record: StreamEvent): StringMap {
+    const mark = this.#readMark(record);
     // If no known forward matches, leave the mark without fingerprints. An empty list would match nothing forever, even
     // if the user restores the forward and replays the record.
-    return queuedFingerprints === ''
-      ? headers
-      : { ...headers, [routeHeader]: routeMarkToString({ ...mark, routeFingerprints: queuedFingerprints }) };
+    if (mark.isInferred !== true || mark.routeFingerprints === '') return record.headers;
+    return { ...record.headers, [routeHeader]: routeMarkToString(mark) };
   }
 
   /**
@@ -129,7 +122,7 @@ export class Forwards {
    * returns a generator that builds the message with pauses, and can throw too.
    */
   toMessage(record: StreamEvent, origin: string): BridgeMessage | Sliced<BridgeMessage> {
-    const mark = readRouteMark(record.headers);
+    const mark = this.#readMark(record);
     const { kind, index } = mark;
     const { match, hasWhereChanged: isWhereNew } = this.#findCurrentForward(record, mark);
     const { sequence, timeMs } = record;
@@ -139,9 +132,9 @@ export class Forwards {
       `${origin}-${timeMs}-${sequence}`;
     const { forward } = match;
     // The `where` condition was checked when the record was queued. Check it again if it has been edited since, or if
-    // that is unknown because the mark has no fingerprints. In the second case, skip a condition that reads the current
-    // time, because it could now reject the record only for having waited.
-    const needsWhereCheck = isWhereNew || (mark.routeFingerprints === undefined && !forward.isWhereTimeDependent);
+    // that is unknown because its fingerprints are inferred. In the second case, skip a condition that reads the
+    // current time, because it could now reject the record only for having waited.
+    const needsWhereCheck = isWhereNew || (mark.isInferred === true && !forward.isWhereTimeDependent);
     const mapping = { record, match, id, origin, needsWhereCheck };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
     const message = beginMessage(mapping, decodeValue(forward, record.value));
@@ -153,23 +146,27 @@ export class Forwards {
   }
 
   /**
-   * Returns the fingerprints for a record whose mark has none: from the stored history if it covers the record, and
-   * otherwise from the current forwards.
+   * Decodes the mark of a record. An earlier release queued records without fingerprints. They are taken from the stored
+   * history if it covers the record, and otherwise from the current forwards.
    */
-  #inferFingerprints(topic: string, sequence: number, { kind }: RouteMark): string {
-    const past = this.#findPast?.(sequence);
-    const isSent = kind === 'sent';
-    return past === undefined
-      ? (this.match(topic, isSent)[0]?.routeFingerprints ?? '')
-      : listMatchingFingerprints(past, topic, isSent);
+  #readMark({ topic, headers, sequence }: StreamEvent): CompleteMark {
+    const mark = readRouteMark(headers);
+    if (isComplete(mark)) return mark;
+    const past = this.#findPast(sequence);
+    const isSent = mark.kind === 'sent';
+    const routeFingerprints =
+      past === undefined
+        ? (this.match(topic, isSent)[0]?.routeFingerprints ?? '')
+        : listMatchingFingerprints(past, topic, isSent);
+    return { ...mark, routeFingerprints, isInferred: true };
   }
 
   /**
    * Finds the current version of a record's forward, and whether its `where` condition has changed since the record was
    * queued.
    */
-  #findCurrentForward({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; hasWhereChanged: boolean } {
-    const queuedFingerprints = mark.routeFingerprints ?? this.#inferFingerprints(topic, sequence, mark);
+  #findCurrentForward({ topic }: StreamEvent, mark: CompleteMark): { match: Match; hasWhereChanged: boolean } {
+    const queuedFingerprints = mark.routeFingerprints;
     const current = this.match(topic, mark.kind === 'sent')[mark.index];
     if (current?.routeFingerprints === queuedFingerprints) return { match: current, hasWhereChanged: false };
     // The file was edited. The string is either `list` or `fallback:list`. In the second form, `fallback` is the index
@@ -220,6 +217,16 @@ export class Forwards {
     this.#matchesByTopic.set(topic, matches);
     return matches;
   }
+}
+
+/** A mark with fingerprints. `isInferred` means that they were not stored with the record. */
+interface CompleteMark extends RouteMark {
+  readonly routeFingerprints: string;
+  readonly isInferred?: true;
+}
+
+function isComplete(mark: RouteMark): mark is CompleteMark {
+  return mark.routeFingerprints !== undefined;
 }
 
 /** Returns the event as the expressions of a forward see it. */

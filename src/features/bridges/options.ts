@@ -4,8 +4,8 @@
  * `connectors/options.ts`.
  *
  * A `lateString` or a `bridgeSecret` is a string, `{ env: NAME }` or `{ file: PATH }`, and is read only when it is
- * needed. `isOld` marks a deprecated field, `bare` sets the unit of a number that has none, and `single` accepts one
- * item in place of a list.
+ * needed. `isOld` marks a field of NanoMQ that is accepted but not listed, `bare` sets the unit of a number that has
+ * none, and `single` accepts one item in place of a list.
  */
 import type { Field, Group, Shape } from '../../config/field.ts';
 import {

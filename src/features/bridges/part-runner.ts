@@ -5,7 +5,7 @@ import { Alarm } from '../../base/time/alarm.ts';
 import { endsInTime, waitUntil, within } from '../../base/time/waiting.ts';
 import { readRouteMark } from './machine/marks.ts';
 import { updatePastForwards } from './machine/past-forwards.ts';
-import { type Progress, progressToBytes, type SendProgress } from './machine/progress.ts';
+import { type Progress, progressToBytes, type SendProgress, isEndStateOutdated } from './machine/progress.ts';
 import type { BridgePartInfo, BridgeState } from './api.ts';
 import type { WaitingRetained, WantedRetained } from './api/bridge.ts';
 import type { StreamEvent } from '../../state/streams/api.ts';
@@ -138,10 +138,7 @@ export class PartRunner {
       deadLetter: (message, reason, text) => this.#sender.deadLetterConfirmed(message, reason, text),
       countLost: (count) => this.#sender.countDropped('queue-limit', count),
     };
-    // The stored progress has the connector's state in `connectorState`, and the delivery count at that time in
-    // `endStateAt`. If that count differs from `delivered`, an earlier release has delivered messages since, without
-    // updating the state.
-    file.connectorState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
+    file.connectorState?.load(progress.endState, owner, isEndStateOutdated(progress));
     // `progress.node` is the last holder of the lease, or '' if there has been none.
     this.#leaseAllowedFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
     const dead = new DeadLetters(queueName(file.name, part), file.queue, deps);
@@ -208,18 +205,16 @@ export class PartRunner {
    * Waits until the messages that are now in the queue are finished. With `ignoresWaitingKeys`, keys that the connector
    * has put on hold are ignored.
    */
-  async awaitSent(timeoutMs: number, ignoresWaitingKeys: boolean): Promise<SentState> {
+  async awaitSent(timeoutMs: number): Promise<SentState> {
     const { clock } = this.#deps;
     const { end } = this.leader.log;
     const { window } = this.#sender;
-    const excludedKeys = (): ReadonlySet<string> => (ignoresWaitingKeys ? window.waitingKeys : new Set());
     const waitMs = this.#isPaused || this.lastingWriteError !== undefined ? 0 : timeoutMs;
     const listen = (listener: () => void): Unlisten => this.#progressListeners.add(listener);
-    await waitUntil(clock, waitMs, () => window.findOldest(excludedKeys()) >= end, listen);
-    const excluded = excludedKeys();
+    await waitUntil(clock, waitMs, () => window.findOldest(window.waitingKeys) >= end, listen);
     const [from, waitingKeys] = [
-      window.findOldest(excluded),
-      [...new Set([...excluded, ...(this.file.connectorState?.keys ?? [])])],
+      window.findOldest(window.waitingKeys),
+      [...new Set([...window.waitingKeys, ...(this.file.connectorState?.keys ?? [])])],
     ];
     if (from >= end) return { untilMs: Infinity, waitingKeys };
     const reader = this.leader.read(from);
@@ -359,7 +354,7 @@ export class PartRunner {
     // `open` has the ranges `[first, next)` of unfinished records before the send `position`.
     const firstUnfinished = sendProgress.open[0]?.[0] ?? sendProgress.position;
     // Remember earlier versions of the bridge's `forwards` for as long as records that were queued under them remain.
-    const past = updatePastForwards(this.#progress.past ?? [], this.file.forwards, {
+    const past = updatePastForwards(this.#progress.past, this.file.forwards, {
       needed: firstUnfinished,
       end: this.leader.log.next,
     });

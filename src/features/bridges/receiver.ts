@@ -92,7 +92,7 @@ export class Receiver {
       const { headers, value, key } = letter;
       // The subscriptions may have been edited since the letter was stored. Its mark has the fingerprints that they had
       // then, and the index of the letter's own subscription, from which `findRouteAfterEdit` finds the current index.
-      // An earlier release stored no fingerprints, and -1 marks a letter that must not be published.
+      // A letter without fingerprints keeps its index, and -1 marks a letter that must not be published.
       const { index, routeFingerprints: among } = readRouteMark(headers);
       const route =
         among === undefined || index < 0 ? index : findRouteAfterEdit(among.split(','), index, currentFingerprints);

@@ -58,8 +58,7 @@ async function findQueues(requester: Requester, name: string): Promise<readonly 
     if (failure !== undefined) warnQueryFailed(requester, name, failure);
     // Done if the bridge sends to another server, or if no queue exists beyond those that have reported.
     if (!isSender || !queues.has(queueName(name, firstMissingPart)) || cancel.cancelled) return states;
-    // `not-found` comes from an earlier release, which does not have this method.
-    if (clock.now() >= untilMs || errors.some((error) => readField(error, 'code') === 'not-found')) {
+    if (clock.now() >= untilMs) {
       warnQueryFailed(requester, name, errors[0] ?? 'a part of it is offline');
       return states;
     }

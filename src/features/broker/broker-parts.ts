@@ -95,8 +95,8 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     qos2AwaitsSinks: deps.durablePublisher !== undefined,
     observer: createDropObserver(reports),
     // A handler on the bus may fail for a message. An MQTT 5 client then gets an error code. It is not made to resend,
-    // because a message that always fails would block all its later ones. Older versions have no error codes, so
-    // `resends` withholds the acknowledgement for a limited time, which makes the client resend.
+    // because a message that always fails would block all its later ones. MQTT 3 has no error codes, so `resends`
+    // withholds the acknowledgement for a limited time, which makes the client resend.
     publish: (message, protocolVersion) =>
       protocolVersion === 5
         ? messageRoutes.publish(message)

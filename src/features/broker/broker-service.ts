@@ -90,7 +90,7 @@ async function fetchChangedAccounts(
       if (!changed.has(account[0])) broker.scheduleRecheck(account[0], () => changed.findPermissions(account));
     }
   } catch (error) {
-    // Earlier releases do not have this method, and every other broker has the same list.
+    // Every other broker has the same list.
     node.parts.logger.debug('another broker has not named its changed accounts', { node: other, error });
   }
 }

@@ -1,7 +1,5 @@
 /** Connects the channel `alarms` between an edge and its hub to the feature that implements its two ends. */
-import { onAbort } from '../../base/abort-listener.ts';
 import { must } from '../../base/assert.ts';
-import { ClusterError } from '../../base/errors.ts';
 import type { Principal } from '../../cluster/access/principal.ts';
 import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
 import type { FeatureHost } from '../../host/feature.ts';
@@ -15,13 +13,7 @@ export async function runAlarmChannel(
   signal: AbortSignal,
 ): Promise<void> {
   const channel = await loadChannel(host);
-  try {
-    await channel.runAtEdge((messages) => client.alarms(messages, { signal }));
-  } catch (error) {
-    if (!(error instanceof ClusterError) || error.code !== 'not-found') throw error;
-    // The hub's node has an earlier release, so there is no point in retrying on this connection.
-    if (!signal.aborted) await new Promise<void>((resolve) => onAbort(signal, () => resolve()));
-  }
+  await channel.runAtEdge((messages) => client.alarms(messages, { signal }));
 }
 
 /** Runs the hub's end. */

@@ -1,5 +1,4 @@
-import { allRules } from '../../cluster/access/system-names.ts';
-import { groupsToRules, type TopicGroups } from './topic-groups.ts';
+import type { TopicGroups } from './topic-groups.ts';
 
 type Fingerprints = TopicGroups['fingerprints'];
 
@@ -15,8 +14,8 @@ const otherRulesMax = 10_000;
 export class CommonRules {
   /** The last update holds for the events from `fromMs` to `untilMs`, while the rules are `own`. */
   #sent: { readonly own: Fingerprints; readonly fromMs: number; readonly untilMs: number } | undefined;
-  /** The fingerprints of the other side. A side of 0.3.0 or earlier sends none. */
-  #others: ReadonlySet<unknown> | undefined;
+  /** The fingerprints of the other side. */
+  #others: ReadonlySet<unknown> = new Set();
   /** The names of the common rules, and the fingerprints of this side from which they were found. */
   #common: { readonly own: Fingerprints; readonly names: ReadonlySet<string> } | undefined;
 
@@ -42,8 +41,8 @@ export class CommonRules {
   }
 
   /** False if no rule can be common, which saves looking up the rules of an event. */
-  mayHaveAny(otherGroups: readonly string[]): boolean {
-    return (this.#others?.size ?? otherGroups.length) > 0;
+  get mayHaveAny(): boolean {
+    return this.#others.size > 0;
   }
 
   /**
@@ -51,13 +50,8 @@ export class CommonRules {
    * value has all common rules, because the outputs of one can reach any other. If they are too many, the last ones
    * count as different.
    */
-  toHeader({ rules, fingerprints }: TopicGroups, otherGroups: readonly string[]): string {
+  toHeader({ rules, fingerprints }: TopicGroups): string {
     const others = this.#others;
-    if (others === undefined) {
-      // An earlier release tells only the names of the rules that get this event.
-      const named = groupsToRules(otherGroups).filter((name) => rules.includes(name));
-      return named.length === 0 ? '' : joinNames([allRules, ...new Set(named)]);
-    }
     if (this.#common?.own !== fingerprints) {
       const names = [...fingerprints].filter(([fingerprint]) => others.has(fingerprint)).map(([, { name }]) => name);
       this.#common = { own: fingerprints, names: new Set(names) };

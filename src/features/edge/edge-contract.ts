@@ -24,11 +24,8 @@ import type { FeedingStream } from './source-path.ts';
 export interface LiveStart {
   readonly kind: 'start';
   readonly patterns: LivePatterns;
-  /**
-   * The monotonic clock of the hub's node. It is set by hubs after 0.3.0, which acknowledge the events from the edge's
-   * outbox, and read its status.
-   */
-  readonly hubMs?: number;
+  /** The monotonic clock of the hub's node. */
+  readonly hubMs: number;
 }
 
 /** What an edge sends on the channel `live`. */
@@ -51,11 +48,8 @@ export interface NamedStream {
 export interface FoundLog {
   readonly log: string;
   readonly next: number;
-  /**
-   * Generations of the log, oldest first. A new generation begins each time the log is opened, as after a restart.
-   * Nodes of an earlier release omit them.
-   */
-  readonly lives?: readonly LogGeneration[];
+  /** Generations of the log, oldest first. A new generation begins each time the log is opened, as after a restart. */
+  readonly lives: readonly LogGeneration[];
 }
 
 /** An edge's request to read a stream of the hub. */
@@ -102,7 +96,7 @@ export const edgeContract = defineService('scalebus.edge', {
     calls: channel<CallMessage, CallMessage>(),
     /** Carries the states of the edge's devices to the hub. */
     devices: channel<unknown, true | ValuesRequest>(),
-    /** Carries the edge's alarms to the hub, and requests about them back. Hubs of 0.3.0 and earlier do not have it. */
+    /** Carries the edge's alarms to the hub, and requests about them back. */
     alarms: channel<EdgeMessage, HubMessage>(),
     /**
      * Returns the first sequence of an edge's log that the hub's `stream` does not have, from which the edge resumes.

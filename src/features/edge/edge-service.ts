@@ -7,6 +7,7 @@ import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.ts';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
 import { tableLimits } from '../../cluster/table/machine/table-limits.ts';
 import { onAbort } from '../../base/abort-listener.ts';
+import { must } from '../../base/assert.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { healthOf } from '../../host/node-health.ts';
@@ -28,6 +29,7 @@ import { EdgeCapacity } from './limits/edge-capacity.ts';
 import { deviceRequestHandlers } from './device-requests/device-request-handlers.ts';
 import { PushQueue } from '../../base/collections/push-queue.ts';
 import { serveLive } from './live-channel.ts';
+import { OldEdges } from './old-edges.ts';
 import { announceCarrier } from './silent-links.ts';
 import type { SourcePaths } from './source-paths.ts';
 import { Stoppage, type StoppageParts } from './stoppage.ts';
@@ -93,7 +95,7 @@ export function edgeHandlers(
   // node may forbid.
   const allowsRecordExtension = codec.createEncoder(new Set()).takesPacked === true;
   const preEncode: Preparation = (message) => preEncodeMessage(message, allowsRecordExtension);
-  const hub = { host, directory };
+  const hub = { host, directory, oldEdges: new OldEdges(host) };
   const uploadLimitsOf = createUploadLimitsFinder(host);
   return {
     plan: ({ offered }, context) => {
@@ -253,20 +255,8 @@ function requireFollow(edge: Principal, stream: string): void {
  * log is opened, as after a restart.
  */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
-  const {
-    id: log,
-    next,
-    definition,
-    lives: generations,
-  } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
-  // With `copies: 2` and without `strict`, both replicas accept records during a partition, and merging them afterwards
-  // moves records to other sequences. A reader can follow that only by generation, and would otherwise skip records. A
-  // leader of an older release reports no generations, so such a stream is refused.
-  const isSafeToCopy = generations !== undefined || definition.copies !== 2 || definition.strict === true;
-  if (log !== undefined && next !== undefined && isSafeToCopy) {
-    return { log, next, ...(generations && { lives: generations }) };
-  }
-  throw new ClusterError('incompatible', `the leader of stream ${stream} has an older release: update it`);
+  const { id, next, lives } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
+  return { log: must(id, 'the id of a log'), next: must(next, 'the end of a log'), lives };
 }
 
 /**

@@ -10,14 +10,9 @@ import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { Backoff } from '../../base/time/backoff.ts';
 import { retryPauseMs } from '../../base/time/retry.ts';
-import {
-  type ChunkSource,
-  type LocalStreams,
-  singleGeneration,
-  type Transfer,
-} from '../../state/streams/api/engine.ts';
+import { type ChunkSource, type LocalStreams, type Transfer } from '../../state/streams/api/engine.ts';
 import type { FoundLog } from './edge-contract.ts';
-import { migrateLegacyPosition } from './legacy-position.ts';
+import { migrateSinglePosition } from './single-position.ts';
 import { createAheadOfSourceError, findPosition, generationAt, readTransfers } from './generation-transfers.ts';
 import { Stoppage, type StoppageParts } from './stoppage.ts';
 
@@ -139,11 +134,10 @@ export class Follower {
   async #copy(): Promise<void> {
     const { source, target, local, logger } = this.#parts;
     const found = await source.find();
-    // A source with an earlier release reports no generations, so its whole log counts as one.
-    const { log, next, lives: generations = singleGeneration(log) } = found;
+    const { next, lives: generations } = found;
     const generation = generationAt(generations, next).id;
     if (this.#aheadOfSource?.generation === generation) throw this.#aheadOfSource.error;
-    await migrateLegacyPosition(this.#parts, found);
+    await migrateSinglePosition(local, target, found);
     const from = await findPosition(generations, (id) => local.transferPosition(target, id));
     if (from > next) await this.#throwAheadOfSource(generation, from);
     if (this.#isStopped) return;

@@ -137,16 +137,13 @@ export class HubChoice {
     } catch (error) {
       // A stopping node soon refuses all records, but keeps the link open until its shutdown is complete, so move now.
       if (readField(error, 'code') === 'stopped') search('stopping', ended);
-      // Otherwise the link has ended, which its user notices itself, or the hub runs a release without this method.
+      // Otherwise the link has ended, which its user notices itself.
       else logger.debug('the hub does not say whether it is partitioned', { hub, error });
     }
     onCutOff(false);
   }
 
-  /**
-   * Whether the node at an address accepts a connection from this edge. It calls no method, so it works with every
-   * release.
-   */
+  /** Whether the node at an address accepts a connection from this edge. */
   isReachable(address: string): Promise<boolean> {
     return this.#probe(address, () => Promise.resolve(true));
   }

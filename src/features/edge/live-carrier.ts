@@ -51,10 +51,7 @@ export class LiveCarrier {
   readonly #parts: LiveCarrierParts;
   /** This node's position in the queue. Ties are broken by node name. */
   #queuePosition: number;
-  /**
-   * Key of a row that exists while the link is suspect. The flag is not added to the row with the position, because
-   * nodes of earlier releases parse that row as a plain number.
-   */
+  /** Key of a row that exists while the link is suspect. */
   readonly #suspectRowKey: string;
   /**
    * Earliest time at which this node may take over: `Infinity` while its link is suspect, and `-Infinity` if it never

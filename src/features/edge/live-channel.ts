@@ -10,6 +10,7 @@ import { LiveLink, type LiveLinkParts } from './live-link.ts';
 import type { EdgeMethods, FromEdge, FromHub, LiveStart } from './edge-contract.ts';
 import type { CancelTimer } from '../../base/clock.ts';
 import { every } from '../../base/time/every.ts';
+import type { OldEdges } from './old-edges.ts';
 import type { EdgeDirectory } from './directory/edge-directory.ts';
 import { readStatus, sendStatus, type StatusParts } from './directory/edge-status.ts';
 import { clockRequestMs, HubClock } from './outbox/hub-clock.ts';
@@ -31,6 +32,7 @@ type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'gr
 interface HubParts {
   readonly host: FeatureHost<{ readonly access: Access }>;
   readonly directory: EdgeDirectory;
+  readonly oldEdges: OldEdges;
 }
 
 /** Runs the edge side of a live link until it ends. */
@@ -52,11 +54,9 @@ export async function runLive(
     const isInOutbox = (topic: string): boolean => outbox?.carries(topic) === true;
     const started = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasCapacity, isInOutbox });
     link = started;
-    if (hubMs !== undefined) {
-      stopStatus = sendStatus(edgeParts, (status) => queue.push(status));
-      hubClock = new HubClock({ sentMs, hubMs });
-      stopClockRequests = every(clock, clockRequestMs, () => queue.push({ kind: 'clock', sentMs: clock.now() }));
-    }
+    stopStatus = sendStatus(edgeParts, (status) => queue.push(status));
+    hubClock = new HubClock({ sentMs, hubMs });
+    stopClockRequests = every(clock, clockRequestMs, () => queue.push({ kind: 'clock', sentMs: clock.now() }));
     outbox = new OutboxSender(edgeParts, {
       publish: patterns.sent,
       hubClock,
@@ -86,24 +86,24 @@ export function serveLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, h
   return iterateOutbox(() => openLive(messages, parts, hub));
 }
 
-function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, directory }: HubParts): Outbox<FromHub> {
+function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, hub: HubParts): Outbox<FromHub> {
+  const { host, directory, oldEdges } = hub;
   const { access } = host.options;
   const { clock } = host.environment;
   // The topic patterns on which the edge may publish, subscribe, respond to requests and send requests.
   const { publish, subscribe, answer: respond, request } = access.rightsOf(parts.edge);
   const queue = new PushQueue<FromHub>();
-  // Count the connection against the edge's quota. The callback closes it when the hub runs out of heap. It also clears
-  // the queue: the error is delivered after the queued messages, and an edge that has stopped reading would never get
-  // that far, so their memory would never be freed.
-  const releaseQuota = parts.quotas?.connect((why) => {
+  // This clears the queue, because the error is delivered after the queued messages. An edge that has stopped reading
+  // would never get that far, so their memory would never be freed.
+  const fail = (error: ClusterError): void => {
     link.stop();
     queue.clear();
-    queue.fail(new ClusterError('overloaded', why));
-  });
-  // Patterns are from the point of view of one side: it forwards events on `sent` and requests on `asked`, and receives
-  // them on `accepted` and `answered`. The message has the edge's view, and the `LiveLink` below gets the hub's, which
-  // is the mirror image.
-  const patterns = { sent: publish, asked: request, accepted: subscribe, answered: respond };
+    queue.fail(error);
+  };
+  // Count the connection against the edge's quota. The callback closes it when the hub runs out of heap.
+  const releaseQuota = parts.quotas?.connect((why) => fail(new ClusterError('overloaded', why)));
+  // Patterns are from the point of view of one side, which forwards events on `sent` and requests on `asked`.
+  const patterns = { sent: publish, asked: request };
   queue.push({ kind: 'start', patterns, hubMs: clock.now() });
   const principal = access.principalOf(parts.edge);
   const link: LiveLink = new LiveLink({
@@ -114,18 +114,24 @@ function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, d
       respond: (response) => queue.push(response),
       drop: (topic, error) => link.drop(topic, error),
     }),
-    patterns: { sent: subscribe, asked: respond, accepted: publish, answered: request },
+    patterns: { sent: subscribe, asked: respond },
     send: (message) => queue.push(message),
     hasCapacity: () => queue.size < queuedMax,
   });
-  const connection = directory.connect(parts.edge);
+  // A refused edge retries every second, which must not change its state each time.
+  let connection = oldEdges.isRefused(parts.edge) ? undefined : directory.connect(parts.edge);
+  const releaseCheck = oldEdges.check(parts.edge, {
+    onAccepted: () => void (connection ??= directory.connect(parts.edge)),
+    onRefused: fail,
+  });
   const sendClockReading = (message: unknown): void => {
     // The edge keeps its estimate until a later request gets a response.
     if (queue.size >= queuedMax) return;
     queue.push({ kind: 'clock', sentMs: Number(readField(message, 'sentMs')), hubMs: clock.now() });
   };
   const receive = (message: FromEdge): void => {
-    if (message.kind === 'status') connection.setStatus(readStatus(message));
+    if (!releaseCheck.admits(message)) return;
+    if (message.kind === 'status') connection?.setStatus(readStatus(message));
     else if (message.kind === 'clock') sendClockReading(message);
     else link.receive(message);
   };
@@ -137,7 +143,8 @@ function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, d
   const close = (): void => {
     link.stop();
     releaseQuota?.();
-    connection.close();
+    releaseCheck.stop();
+    connection?.close();
   };
   return { queue, close };
 }

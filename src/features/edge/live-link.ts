@@ -57,13 +57,6 @@ export interface LivePatterns {
   readonly sent: readonly string[];
   /** Requests that this side forwards to the other. */
   readonly asked: readonly string[];
-  /**
-   * Events that the other side may send. This class does not read it or `answered`, but edges of earlier releases
-   * enforce both.
-   */
-  readonly accepted: readonly string[];
-  /** Requests that the other side may send. */
-  readonly answered: readonly string[];
 }
 
 export interface LiveLinkParts {
@@ -259,11 +252,11 @@ export class LiveLink {
     quotas?.takeMessage(value);
     const localTopic = this.#prefix + normalizedTopic;
     const viaHeaders = this.#withVia(headers);
-    const common = this.#commonRules.mayHaveAny(groups) ? this.#commonRules.toHeader(groupsOf(localTopic), groups) : '';
+    const common = this.#commonRules.mayHaveAny ? this.#commonRules.toHeader(groupsOf(localTopic)) : '';
     if (common !== '') viaHeaders[bothSidesHeader] = common;
     const options: PackedPublishOptions = {
       headers: principal === undefined ? viaHeaders : addRetainerHeader(viaHeaders, principal),
-      // The other side names its rules, bridges and broker too if it has the release 0.3.0 or an earlier one.
+      // The other side must not be able to keep an event from the rules, bridges and broker of this one.
       exceptGroups: groups.some(isPerClusterGroup) ? groups.filter((group) => !isPerClusterGroup(group)) : groups,
       [packedOption]: encodedValue,
     };
@@ -318,7 +311,7 @@ export class LiveLink {
   }
 
   #withVia(received: LiveHeaders): Record<string, string> {
-    // A node of 0.3.0 or earlier forwards the marks of its cluster.
+    // A forged mark would let the event cross back, or suppress the outputs of a rule.
     const unmarked = withoutLocalMarks(received);
     const headers = this.#parts.principal === undefined ? unmarked : withoutSystemHeaders(unmarked, 'edge');
     const before = headers[viaHeader];

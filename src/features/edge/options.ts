@@ -11,7 +11,7 @@ import { address, converted, duration, fields, having, list, size, text } from '
 import { isNodeName } from '../../base/ids.ts';
 import { optionError } from '../../base/option-checks.ts';
 
-/** The default of `awayMax`, which a hub also assumes for an edge of 0.3.0 or earlier. */
+/** The default of `awayMax`, which a hub also assumes until an edge has sent its status. */
 export const defaultAwayMaxMs = 60_000;
 
 /** The option `edge` of a node. */

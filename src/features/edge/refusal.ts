@@ -9,7 +9,6 @@ export interface Refusal extends ErrorMarks {
   readonly id: number;
   readonly code: string;
   readonly text: string;
-  /** Earlier releases neither send nor read the details. */
   readonly details?: unknown;
 }
 

@@ -11,7 +11,7 @@ export interface StoppageParts {
 
 const changeDefinition = 'Change the definition that the message names. The transfer then resumes automatically.';
 const excludeRecord = 'A record cannot be stored. Change the topics of the source so that they leave it out.';
-const update = 'Update the nodes of both sides to one release. The transfer then resumes automatically.';
+const update = 'Upgrade the edge or the hub, whichever is older. The transfer then resumes automatically.';
 
 /** Remedies for the errors that need an operator. All other errors count as transient. */
 const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {

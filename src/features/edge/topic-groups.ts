@@ -16,7 +16,7 @@ export interface TopicGroups {
 const rulePrefix = 'rule/';
 
 /** Returns the names of the rules whose bus groups are in this list. */
-export function groupsToRules(groups: readonly string[]): readonly string[] {
+function groupsToRules(groups: readonly string[]): readonly string[] {
   return groups.filter((group) => group.startsWith(rulePrefix)).map((group) => group.slice(rulePrefix.length));
 }
 

@@ -43,10 +43,7 @@ type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
 const list = defineWire(rules, 'list', call<ClusterInput<{ after?: string; limit?: number }>, RulePage>(idempotent));
 const info = defineWire(rules, 'info', call<ClusterInput<{ name: string; key?: string }>, RuleInfo>(idempotent));
 const pause = defineWire(rules, 'pause', call<ClusterInput<{ name: string; paused: boolean }>, Paused>(idempotent));
-/**
- * The live trace of a rule: at most 200 entries a second from each node. A node of an earlier release ignores
- * `summary`, so its entries have no `count`.
- */
+/** The live trace of a rule: at most 200 entries a second from each node. */
 const tap = defineWire(rules, 'tap', stream<ClusterInput<{ name: string; summary?: boolean }>, RuleActivity>());
 
 const alarms = {

@@ -199,7 +199,7 @@ export const retryFields = retry({ attempts: 3, backoff: '1s', backoffMax: '1m',
 /** The short form of `retry`: the number of attempts after the first one. */
 export const retriesField = count({ min: 0, max: 20, expected: 'a number of retries from 0 to 20' });
 
-/** The older form of `retry`. `times` is the number of attempts after the first one. */
+/** The form of `retry` with `times`, which is the number of attempts after the first one. */
 export const timesFields = fields(
   {
     times: required(retriesField),

@@ -163,8 +163,8 @@ export class RuleReader {
     if (eventSource === undefined) return undefined;
     const { from, total, patterns } = eventSource;
     const scope = { expressions: eventSource.expressions, patterns: eventSource.written, weight };
-    // An application may have named a custom step like a state field that a later release introduced. The custom step
-    // then wins, so that field is hidden from the `PlanReader`.
+    // An application may name a custom step like a state field. The custom step then wins, so that field is hidden from
+    // the `PlanReader`.
     const planFields = ruleMap.map((one, fieldName) =>
       stateFields.includes(fieldName) && Object.hasOwn(steps, fieldName) ? undefined : one.with(scope),
     );

@@ -16,7 +16,7 @@ import { heapToCapacity } from './state/state-capacity.ts';
 
 type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 
-/** A filter for alarms. The node that receives the request applies it, so it works with alarm owners of any release. */
+/** A filter for alarms. The node that receives the request applies it. */
 export interface AlarmFilter {
   readonly device?: string | undefined;
   readonly severity?: AlarmSeverity | undefined;

@@ -53,7 +53,7 @@ describe('an edit of a bridge with a backlog', function () {
     });
   }
 
-  it('stores the same route header in every release, with new fields after those that earlier releases read', async () => {
+  it('stores the same route header in every release', async () => {
     const lab = await openPaused([hot, all]);
     lab.publish(1);
     await lab.cluster.pass(200);

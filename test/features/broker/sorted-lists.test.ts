@@ -27,20 +27,20 @@ describe('the lists of a broker', () => {
     BrokerPeers.prototype.request = ask;
   });
 
-  /** Returns the requests for lists, as they are made. `older` knows none of them. */
-  function watchRequests(older?: string): string[] {
+  /** Returns the requests for lists, as they are made. `silent` responds to none of them. */
+  function watchRequests(silent?: string): string[] {
     const asked: string[] = [];
     BrokerPeers.prototype.request = function watch(this: BrokerPeers, node, request) {
       const isList = request.kind === 'sessions' || request.kind === 'messages';
       if (isList || request.kind === 'commands') asked.push(`${request.kind} ${node}`);
-      return isList && node === older ? Promise.resolve(undefined) : ask.call(this, node, request);
+      return isList && node === silent ? Promise.resolve(undefined) : ask.call(this, node, request);
     };
     return asked;
   }
 
-  for (const older of [undefined, 'c']) {
-    it(`are sorted and can continue after any item${older === undefined ? '' : ', also with an older node'}`, async () => {
-      watchRequests(older);
+  for (const silent of [undefined, 'c']) {
+    it(`are sorted and can continue after any item${silent === undefined ? '' : ', also if a node does not respond'}`, async () => {
+      watchRequests(silent);
       const { admin } = brokers.broker('a');
       for (const from of [0, 17]) {
         const clients = await brokers.cluster.settle(collect(admin.clients(undefined, ids[from - 1])));

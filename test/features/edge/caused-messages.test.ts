@@ -233,12 +233,11 @@ describe('the messages that an event from the other side of an edge link causes 
   it('do not echo an event that arrives with the mark of a new message', async () => {
     const site = await openSite();
     const events = collectEvents(site);
-    // A node of 0.3.0 forwards the header as it is.
     const link = new LiveLink({
       ...site.edge.parts,
       bus: site.edge.bus,
       edge: 'edge1',
-      patterns: { sent: [], asked: [], accepted: [], answered: [] },
+      patterns: { sent: [], asked: [] },
       groupsOf: () => ({ subscribing: [], responding: [], rules: [], fingerprints: new Map() }),
       send: () => assert.fail('this link only receives'),
       hasCapacity: () => true,

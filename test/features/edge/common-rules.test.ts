@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { bothSidesHeader, isRunOnBothSides, markAsDerived } from '../../../src/cluster/access/system-names.ts';
 import { CommonRules } from '../../../src/features/edge/common-rules.ts';
 
 /** Returns the groups of a topic that the last of these rules gets. A rule's fingerprint is its name after a `#`. */
@@ -24,15 +23,7 @@ describe('the rules that both sides of an edge link have', () => {
   it('fit into a header, which keeps the rule that gets the event', () => {
     const [common, groups] = [new CommonRules(), toGroups(Array.from({ length: 1000 }, (_, at) => `rule${at}-end`))];
     common.receiveUpdate([...groups.fingerprints.keys()]);
-    const header = common.toHeader(groups, []);
+    const header = common.toHeader(groups);
     assert.ok(header.length <= 2048 && header.startsWith('rule999-end ') && header.endsWith('-end'), header);
-  });
-
-  it('are found by name for an earlier release, with all rules that follow them', () => {
-    const header = new CommonRules().toHeader(toGroups(['leak']), ['rule/leak']);
-    const headers: Record<string, string> = { via: 'edge1', [bothSidesHeader]: header };
-    assert.deepEqual([isRunOnBothSides(headers, 'leak'), isRunOnBothSides(headers, 'next')], [true, false]);
-    markAsDerived(headers, 'leak');
-    assert.ok(isRunOnBothSides(headers, 'next'));
   });
 });

@@ -20,7 +20,7 @@ const mailWith = (password: string): string =>
   `notify: { text: a, mail: { server: 'smtp://m', user: u, password: '${password}', from: a@b, to: c@d } }`;
 
 describe('the fields of a rule', () => {
-  it('accept each duration with a unit, and under its older name', () => {
+  it('accept each duration with a unit, and under its name in milliseconds', () => {
     for (const line of ['every: 5s', 'everyMs: 5000', 'every_ms: 5000', 'everyMs: 5s']) {
       assert.equal(compile(`each: device\n${line}\nto: /b`).plan.everyMs, 5000, line);
     }

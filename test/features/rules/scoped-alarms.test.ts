@@ -13,7 +13,7 @@ const alarms = Array.from({ length: 2500 }, (_, index): Alarm => {
 });
 const caller = { principal: { scope: {} } } as PermissionHolder;
 
-/** Like a node of an earlier release, it knows no filter. */
+/** Like the owner of an alarm, it knows no filter. */
 async function list({ after = '', limit = 100, rule: _rule, ...unknown }: AlarmQuery): Promise<AlarmPage> {
   assert.deepEqual(unknown, {});
   const rest = alarms.filter(({ key }) => `hot ${key}` > after);

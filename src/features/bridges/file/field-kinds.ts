@@ -88,7 +88,7 @@ export const topicTemplate = converted(anyString, (source, context) => toolsOf(c
 function toReader(parts: LateSecret, context: ReadContext): SecretReader {
   const { secrets } = toolsOf(context);
   for (const part of parts) if (typeof part !== 'string') secrets.source(part.source, part.name);
-  // For backward compatibility, `{ env: NAME }` accepts an empty variable.
+  // Unlike `${NAME}`, `{ env: NAME }` accepts an empty variable.
   if (isRecord(context.value)) return () => resolveSecret(parts, (source, name) => secrets.source(source, name)());
   return () => resolveSecret(parts, (_source, name) => secrets.readPlaceholder(name));
 }

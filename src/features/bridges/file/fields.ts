@@ -90,7 +90,7 @@ export class Fields implements BridgeSettings {
     );
     for (const [key] of declaredEntries) this.#readKeys.add(key);
     for (const [name, field] of Object.entries(schema.shape)) {
-      // A deprecated field (`isOld`) is still accepted, but not suggested.
+      // A second spelling (`isOld`) is accepted, but not suggested.
       if (field.traits.isOld !== true) this.#knownNames.add(findShortName(schema.shape, name, field) ?? name);
     }
     const { captures } = this;

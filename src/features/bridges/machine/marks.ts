@@ -69,7 +69,7 @@ export interface RouteMark {
    * by which the route is found again after the bridge file was edited.
    *
    * A `sent` message that matched no pattern uses a fallback forward. The value is then the index of that forward, a
-   * colon, and the fingerprints of all forwards. Earlier releases neither write nor read this field.
+   * colon, and the fingerprints of all forwards. A record that was queued before there were fingerprints has none.
    */
   readonly routeFingerprints: string | undefined;
 }
@@ -86,7 +86,7 @@ export function routeMarkToString({
   return `${kind} ${index} ${waiter} ${among}`;
 }
 
-/** Decodes `routeHeader`. Most records of earlier releases have none, and get the default. */
+/** Decodes `routeHeader`. A stored record without one belongs to the first route. */
 export function readRouteMark(headers: Readonly<Record<string, string>>): RouteMark {
   const text = headers[routeHeader];
   if (text === undefined) return defaultMark;

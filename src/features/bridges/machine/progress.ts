@@ -37,21 +37,14 @@ export interface Progress extends SendProgress {
   readonly paused: boolean;
   /** The id of the dead-letter stream, and the first of its records that has not been replayed. */
   readonly replay: readonly [stream: string, sequence: number];
-  /**
-   * Earlier versions of the bridge's forwards, the items of its file that select events. Missing if an earlier release
-   * created the progress.
-   */
-  readonly past?: readonly PastForwards[];
+  /** Earlier versions of the bridge's forwards, the items of its file that select events. */
+  readonly past: readonly PastForwards[];
   /**
    * The stored form of the `ConnectorState`: work that the connector, the code for one kind of server, still has to do
-   * for messages that it has confirmed. Earlier releases preserve it unchanged. "End" is the stored name for a
-   * connector.
+   * for messages that it has confirmed. "End" is the stored name for a connector.
    */
   readonly endState?: unknown;
-  /**
-   * The value of `delivered` when `endState` was stored. The two differ if an earlier release has delivered messages
-   * since.
-   */
+  /** The value of `delivered` when `endState` was stored. */
   readonly endStateAt?: number | undefined;
 }
 
@@ -62,6 +55,7 @@ export const initialProgress: Progress = {
   node: '',
   paused: false,
   replay: ['', 1],
+  past: [],
   position: 1,
   open: [],
   sent: 1,
@@ -79,11 +73,17 @@ export function progressToBytes(progress: Progress): Uint8Array {
 /** Decodes stored progress. Throws `incompatible` for an unknown version. */
 export function bytesToProgress(bytes: Uint8Array): Progress {
   const stored: unknown = JSON.parse(bytesToText(bytes));
-  if (isProgress(stored)) return stored;
+  // Progress from before records had fingerprints has no `past`.
+  if (isProgress(stored)) return { ...stored, past: stored.past ?? [] };
   throw new ClusterError('incompatible', 'a newer release has stored the position of this bridge: upgrade this node');
 }
 
-function isProgress(value: unknown): value is Progress {
+/** True if a release before 0.4.0, which preserves `endState` without using it, has delivered messages since. */
+export function isEndStateOutdated({ endStateAt, delivered }: Progress): boolean {
+  return endStateAt !== delivered;
+}
+
+function isProgress(value: unknown): value is Omit<Progress, 'past'> & Partial<Progress> {
   return readField(value, 'version') === 1;
 }
 

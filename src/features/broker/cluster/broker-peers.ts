@@ -12,7 +12,6 @@ import {
   type Links,
   type Stream,
   streamErrorCodes,
-  type StreamFault,
   type StreamSink,
 } from '../../../cluster/link/api.ts';
 
@@ -68,15 +67,12 @@ export class BrokerPeers {
     return node === this.self || this.others.has(node);
   }
 
-  /**
-   * Sends a request. Resolves with `undefined` if no reply came, in which case the request may still have run. An older
-   * broker that does not know the kind of query gives an empty reply.
-   */
+  /** Sends a request. Resolves with `undefined` if no reply came, in which case the request may still have run. */
   request(node: string, request: PeerRequest): Promise<PeerReply | undefined> {
     if (node === this.self) return this.#serve(request, node);
     this.#onRequest();
     return new Promise((resolve) => {
-      const pending = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#removeRequest, resolve);
+      const pending = new OpenRequest(after(this.#clock.now(), replyMsMax), this.#removeRequest, resolve);
       this.#openRequests.add(pending);
       this.#armTimer(pending);
       const data = encode(requestLayout, request);
@@ -138,17 +134,14 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
   liveNext: OpenRequest | undefined;
   livePrevious: OpenRequest | undefined;
   isLive = false;
-  readonly #kind: PeerRequest['kind'];
   readonly #onEnd: (pending: OpenRequest) => void;
   readonly #resolve: (reply: PeerReply | undefined) => void;
 
   constructor(
-    { kind }: PeerRequest,
     deadlineAt: MonotonicMs,
     onEnd: (pending: OpenRequest) => void,
     resolve: (reply: PeerReply | undefined) => void,
   ) {
-    this.#kind = kind;
     this.deadlineAt = deadlineAt;
     this.#onEnd = onEnd;
     this.#resolve = resolve;
@@ -163,8 +156,8 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
     this.end(decode(replyLayout, payload.data()));
   }
 
-  onFail(error: StreamFault): void {
-    this.end(isUnsupportedRequest(this.#kind, error) ? { confirmed: [], answers: [] } : undefined);
+  onFail(): void {
+    this.end(undefined);
   }
 
   onComplete(): void {}
@@ -173,13 +166,6 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
 
   onCancel(): void {}
 }
-
-/** Whether an older broker has rejected a kind of request that it does not know. */
-function isUnsupportedRequest(kind: PeerRequest['kind'], error: StreamFault): boolean {
-  return optionalKinds.has(kind) && error.kind === 'remote' && error.code === streamErrorCodes.invalid;
-}
-
-const optionalKinds = new Set<PeerRequest['kind']>(['wills', 'retained', 'receipts', 'allRetained', 'changed']);
 
 /** Size at which a request takes no further commands or notices. */
 export const requestBytes = 1_048_576;

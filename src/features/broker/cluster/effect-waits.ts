@@ -83,10 +83,8 @@ export class EffectWaits {
     });
     for (const [at, wait] of waits.entries()) {
       const response = reply?.answers[at];
-      // An older broker does not know this request and sends an empty reply, which counts as done.
-      if (reply === undefined || (response !== undefined && responseToCode(response) === codes.busy)) {
-        this.#retryLater(wait);
-      } else end(wait, true);
+      if (response === undefined || responseToCode(response) === codes.busy) this.#retryLater(wait);
+      else end(wait, true);
     }
   }
 

@@ -88,7 +88,7 @@ export class RetainedAnnouncer {
     if (link.up) this.#outages.delete(name);
   }
 
-  /** Returns false if the broker has not accepted all changes. An earlier release accepts and ignores them. */
+  /** Returns false if the broker has not accepted all changes. */
   async #send(node: string, downAt: number, upAt: number): Promise<boolean> {
     const { clock, peers, log } = this.#deps;
     // A query about no slots serves as a ping. The subscriptions of that node precede its response, so the bus delivers

@@ -56,14 +56,14 @@ export class RetainedSearch {
     };
   }
 
-  /** Returns the responses of all brokers, or none if one of them is silent or of an earlier release. */
+  /** Returns the responses of all brokers, or none if one of them is silent. */
   async #search(filters: readonly string[]): Promise<readonly Matches[]> {
-    const { peers, retainedWrites, allSlots } = this.#cluster;
+    const { peers, retainedWrites } = this.#cluster;
     await nextTurn(this.#clock);
     if (this.#batch?.filters === filters) this.#batch = undefined;
     const startedAt = this.#clock.now();
     const triesOneRound = startedAt >= this.#twoRoundsUntil;
-    const first = await retainedWrites.whenAllStored(allSlots, triesOneRound ? filters : []);
+    const first = await retainedWrites.whenAllStored(triesOneRound ? filters : []);
     // The margin allows for clocks that run at different speeds.
     if (first.every(isMatches) && this.#clock.now() - startedAt < 0.9 * quietMs) return first;
     if (triesOneRound) this.#twoRoundsUntil = this.#clock.now() + twoRoundsMs;

@@ -83,13 +83,11 @@ export class RetainedWrites {
 
   /**
    * Like `whenStored`, for all slots, and also for the messages of this node. Returns the response of each broker, which
-   * is its search result for the filters if it is quiet. The response is missing if the broker is silent, stays busy, or
-   * runs an earlier release, to which the slots must be listed.
+   * is its search result for the filters if it is quiet. The response is missing if the broker is silent or stays busy.
    */
-  whenAllStored(allSlots: readonly number[], filters: readonly string[]): Promise<(SlotResponse | undefined)[]> {
+  whenAllStored(filters: readonly string[]): Promise<(SlotResponse | undefined)[]> {
     const queries = [this.#peers.self, ...this.#peers.others.keys()].map(async (node) => {
       const reply = await this.#query(node, { kind: 'allRetained', filters });
-      if (reply?.answers.length === 0) await this.#query(node, { kind: 'retained', slots: allSlots });
       return reply?.answers[0];
     });
     return Promise.all(queries);

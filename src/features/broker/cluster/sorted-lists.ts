@@ -15,7 +15,7 @@ export interface SortedList<T> {
 
 /**
  * Yields the items after the key `request.after` in sorted pages. Each page takes one request to every broker. A slot
- * that is moving, or is on an older broker, is queried separately.
+ * that is moving, or whose broker does not respond, is queried separately.
  */
 export async function* readSorted<T>(
   cluster: BrokerCluster,

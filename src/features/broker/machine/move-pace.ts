@@ -1,8 +1,8 @@
 /**
  * The load of the brokers that receive the moved clients. `free` means that they keep up, and `queued` that logins wait
- * there. `unknown` means that one runs an earlier release, which does not report its load.
+ * there.
  */
-export type Pressure = 'free' | 'queued' | 'unknown';
+export type Pressure = 'free' | 'queued';
 
 /** Initial rate, in clients per second. */
 const firstRate = 100;
@@ -44,7 +44,7 @@ export class MovePace {
     const seconds = Math.min(passedMs, stepMsMax) / 1000;
     this.#lastTakeMs = nowMs;
     if (pressure === 'free') this.#rate *= growth ** seconds;
-    else if (pressure === 'queued' && nowMs - this.#reducedMs >= feedbackMs) {
+    else if (nowMs - this.#reducedMs >= feedbackMs) {
       this.#rate = Math.max(rateMin, this.#rate / 2);
       this.#reducedMs = nowMs;
     }

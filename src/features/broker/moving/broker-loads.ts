@@ -21,10 +21,7 @@ export interface BrokerLoads {
   readonly nodes: readonly string[];
   /** The load of each broker in `nodes` that has responded. */
   readonly loads: ReadonlyMap<string, BrokerLoad>;
-  /**
-   * `queued`: logins are waiting at some broker, or a response was late. `unknown`: some broker does not report its
-   * load. `free`: all brokers keep up.
-   */
+  /** `queued`: logins are waiting at some broker, or a response was late. `free`: all brokers keep up. */
   readonly pressure: Pressure;
 }
 
@@ -38,6 +35,5 @@ export async function readLoads({ rpc, parts: { clock } }: HostNode, timeoutMs =
   // Connections that a busy node has not accepted yet appear in none of its queues, but its response is then late too.
   const isLate = missing.length > 0 || clock.now() - startedMs > queuedMs;
   const isQueued = isLate || [...loads.values()].some(({ loginMs }) => loginMs > queuedMs);
-  if (isQueued) return { nodes, loads, pressure: 'queued' };
-  return { nodes, loads, pressure: loads.size < nodes.length ? 'unknown' : 'free' };
+  return { nodes, loads, pressure: isQueued ? 'queued' : 'free' };
 }

@@ -17,7 +17,7 @@ export interface EdgeInfo {
   readonly node: string;
   /** The edge's option `edge.awayMax`. */
   readonly awayMaxMs: number;
-  /** The edge's version of scalebus. Missing for 0.3.0 and earlier, like `backlog`. */
+  /** The edge's version of scalebus. Missing until the edge has sent its status, like `backlog`. */
   readonly release?: string;
   /** Number of records that waited for the hub at the last contact. */
   readonly backlog?: number;

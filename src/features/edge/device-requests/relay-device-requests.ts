@@ -1,5 +1,5 @@
 import type { ServiceHandlers } from '../../../cluster/rpc/service-types.ts';
-import { ClusterError, readField } from '../../../base/errors.ts';
+import { readField } from '../../../base/errors.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
 import { nameToRef } from '../../devices/api/device-names.ts';
 import type { FirmwareOrder } from '../../devices/api/device-services.ts';
@@ -20,9 +20,9 @@ export function relayDeviceRequests(
   port: HubPort,
 ): ServiceHandlers<typeof hubRequestsContract.methods> {
   return {
-    wanted: async (request) => port.client.wanted(request, { timeoutMs }).catch(skipEarlierRelease),
+    wanted: async (request) => port.client.wanted(request, { timeoutMs }),
     firmware: async (request) => {
-      const order = await port.client.firmware(request, { timeoutMs }).catch(skipEarlierRelease);
+      const order = await port.client.firmware(request, { timeoutMs });
       return order && adaptOrder(host, request.device, order);
     },
   };
@@ -37,10 +37,4 @@ async function adaptOrder(host: FeatureHost, device: string, order: FirmwareOrde
   const url = readField(adapted?.value ?? order, 'url');
   const { url: _ofHub, ...rest } = order;
   return typeof url === 'string' ? { ...rest, url } : rest;
-}
-
-/** Returns `null` if the hub does not have the method. Such a release has neither desired values nor rollouts. */
-function skipEarlierRelease(error: unknown): null {
-  if (error instanceof ClusterError && error.code === 'not-found' && error.ran !== true) return null;
-  throw error;
 }

@@ -39,7 +39,7 @@ export interface EdgeConnection {
 
 interface Link {
   readonly edge: string;
-  /** The edge's last status. An edge of 0.3.0 or earlier sends none. */
+  /** The edge's last status. It is missing until the first one has arrived. */
   status: StoredStatus | undefined;
   /** When bytes last arrived from the edge, as far as the periodic checks have seen. */
   lastSeenMs: number;

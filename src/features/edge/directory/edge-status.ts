@@ -16,7 +16,6 @@ export interface EdgeStatus extends Pick<EdgeInfo, 'release' | 'awayMaxMs' | 'ba
   readonly isCatchingUp: boolean;
 }
 
-/** Only a hub after 0.3.0 gets this message. */
 export type StatusMessage = EdgeStatus & { readonly kind: 'status' };
 
 export interface StatusParts {

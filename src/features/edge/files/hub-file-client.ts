@@ -31,7 +31,7 @@ function rethrow(cause: unknown): never {
   const isUnserved =
     cause instanceof ClusterError && cause.ran !== true && ['not-found', 'incompatible'].includes(cause.code);
   if (!isUnserved) throw cause;
-  throw new ClusterError('unavailable', 'this node of the hub serves no files: it starts, or has an earlier release', {
+  throw new ClusterError('unavailable', 'this node of the hub serves no files yet, because it starts', {
     cause,
   });
 }

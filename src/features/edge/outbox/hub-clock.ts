@@ -1,7 +1,7 @@
 /** The interval of an edge's `ClockRequest`. Ordinary clocks drift apart by only a few milliseconds in this time. */
 export const clockRequestMs = 60_000;
 
-/** Asks a hub after 0.3.0 for a `ClockReading`. `sentMs` is on the monotonic clock of the edge. */
+/** Asks the hub for a `ClockReading`. `sentMs` is on the monotonic clock of the edge. */
 export interface ClockRequest {
   readonly kind: 'clock';
   readonly sentMs: number;

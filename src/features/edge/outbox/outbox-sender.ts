@@ -43,11 +43,7 @@ export interface OutboxParts {
 export interface OutboxLink {
   /** The topic patterns that the edge's account may publish at the hub. */
   readonly publish: readonly string[];
-  /**
-   * Missing for a hub of 0.3.0 or earlier, which sends neither its time nor receipts. An event then counts as
-   * delivered when it is sent.
-   */
-  readonly hubClock: HubClock | undefined;
+  readonly hubClock: HubClock;
   /** Returns false if the event must not be sent, because it has come from the hub. */
   readonly send: (event: StreamEvent, entry: OutboxEntry | undefined) => boolean;
   readonly hasCapacity: () => boolean;
@@ -66,8 +62,8 @@ const envelopeBytes = 100;
  * Sends the outbox of an edge to its hub, for the duration of one live link.
  *
  * The outbox is a stream that records the reports and events of devices, as far as the edge may publish them at the
- * hub. It exists from the first contact with a hub that sends receipts. The live link leaves these topics to this
- * class, so the hub gets them once and in order, whether or not the line was up when they arrived.
+ * hub. It exists from the first contact with a hub. The live link leaves these topics to this class, so the hub gets
+ * them once and in order, whether or not the line was up when they arrived.
  *
  * While the stream cannot record, because its node is down or its disk is full, the live link forwards them directly.
  */
@@ -98,7 +94,7 @@ export class OutboxSender {
     this.#link = link;
     this.#log = new LimitedLog(parts.logger, parts.clock);
     const exists = parts.streams.definitionOf(outboxStream) !== undefined;
-    this.#topics = exists || link.hubClock !== undefined ? toOutboxTopics(link.publish) : [];
+    this.#topics = toOutboxTopics(link.publish);
     if (!exists && this.#topics.length === 0) return;
     this.#cancelTicks = every(parts.clock, periodMs, () => void this.#tick());
     void this.#run();
@@ -194,7 +190,7 @@ export class OutboxSender {
         await throttle.take(codec.encode([event.topic, event.value, event.headers]).length + envelopeBytes);
       }
       while (!isEnded() && this.#mustWait(bytes)) {
-        // A hub that sends no receipts never wakes this loop, so it polls too.
+        // Nothing wakes this loop when the queue of the link drains, so it polls too.
         await waitFor(clock, 100, (wake) => this.#responses.add(wake));
       }
       if (isEnded()) return;
@@ -225,7 +221,7 @@ export class OutboxSender {
     const outdated = event.headers[outdatedHeader] ?? backlog.findOutdated(event, ageMs);
     backlog.onSent(event);
     // A hub closes the link over a message that is too large for it. Repeating that would block the outbox forever.
-    const needsReceipt = hubClock !== undefined && bytes <= outboxWindow.bytesMax;
+    const needsReceipt = bytes <= outboxWindow.bytesMax;
     const entry = needsReceipt
       ? {
           node,

@@ -56,7 +56,7 @@ function findNewerText({ value, readings = [] }: AlarmCause, reason: string): st
   return changed.length === 0 ? undefined : changed.join(', ');
 }
 
-/** A node of an earlier release sets no `current`. The report of the alarm's last change is then the newest known. */
+/** For a reading without `current`, the report of the alarm's last change is the newest known. */
 function findReportedValue(report: unknown, { property }: AlarmReading): unknown {
   const value = property && valueAt(readField(report, 'properties'), pathToKeys(property).join('.'));
   return typeof value === 'number' || typeof value === 'boolean' ? value : undefined;

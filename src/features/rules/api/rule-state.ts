@@ -236,10 +236,7 @@ export interface Alarms {
   acknowledge(request: AlarmRequest): Promise<Alarm>;
   /** Clears an alarm manually. Rejects with `not-found`. */
   clear(request: AlarmRequest): Promise<Alarm>;
-  /**
-   * Mutes alarms for a time. Rejects with `invalid-value`, `not-found` for a label that no device has, and
-   * `incompatible` while a node of an earlier release stores alarms.
-   */
+  /** Mutes alarms for a time. Rejects with `invalid-value`, or with `not-found` for a label that no device has. */
   mute(request: MuteRequest): Promise<MuteChange>;
   /** Ends a mute now. Rejects with `not-found`. */
   unmute(id: string): Promise<MuteChange>;

@@ -6,6 +6,7 @@
 import { ClusterError, readField } from '../../../base/errors.ts';
 import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
 import { sleep } from '../../../base/time/waiting.ts';
+import { alarmQueryFor040 } from '../../../host/upgrade-from-0.4.ts';
 import { findStringField, readAlarmRequest } from '../state/alarm-requests.ts';
 import type { OwnAlarms } from '../state/own-alarms.ts';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.ts';
@@ -95,7 +96,7 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
     .slice(0, query.limit);
   // A node that the cluster has lost contact with may be raising alarms on the other side of a network partition. It
   // cannot do so for a strict rule whose slots all have an owner on this side.
-  const areAllStrict = parts.length > 0 && parts.every(({ isStrict }) => isStrict === true);
+  const areAllStrict = parts.length > 0 && parts.every(({ isStrict }) => isStrict);
   const mayHaveOtherOwners = node.cluster.partition.lostCount > 0 && !areAllStrict;
   const partial = !isComplete || hasErrors || mayHaveOtherOwners || parts.some((part) => part.partial);
   const next = found.size > sortKeys.length ? { next: sortKeys.at(-1) ?? '' } : {};
@@ -123,7 +124,7 @@ async function queryOwners(
     const responses = await rpc.callAll(
       peersContract,
       'alarms',
-      { ...query, mayCut: true },
+      { ...query, ...alarmQueryFor040 },
       { timeoutMs: responseTimeoutMs },
     );
     for (const response of responses) {

@@ -121,9 +121,9 @@ function toFilter({ segments: [, ...segments] }: TopicPattern): string {
  * True if the device is offline only because its cluster node has stopped or failed, so that it will probably reconnect
  * to another one.
  *
- * A child device is connected through a parent, such as a gateway. Releases up to 0.3.0 give it the reason
- * `parent-offline` even if their own stop has disconnected that parent. It may reconnect unless the parent is in the
- * given set of parents that are really offline.
+ * A child device is connected through a parent, such as a gateway. A record stored before 0.4.0 has the reason
+ * `parent-offline` even if the stop of a node has disconnected that parent. It may reconnect unless the parent is in
+ * the given set of parents that are really offline.
  */
 function mayReconnect({ reason, via }: DeviceInfo, offlineParents: ReadonlySet<string>): boolean {
   // `via` is the parent through which the device was connected.

@@ -13,12 +13,6 @@ const responseMsMax = 500;
 const toleranceMs = 20;
 const clocksMax = 4096;
 
-/**
- * The service tag of a node that understands held events in the stored state of a key. These are events that a rule
- * with `time` holds back in order to sort them. Earlier releases do not set the tag.
- */
-export const heldEventsTag = 'holds-events';
-
 /** Returns the id of a node's clock, as stored in the records of rules. */
 export function nameToClockId(name: string): number {
   return hashText(name) >>> 0;
@@ -30,8 +24,6 @@ export function nameToClockId(name: string): number {
  * keeps its remaining time.
  */
 export class PeerClocks {
-  /** The nodes that run an earlier release, which has no `heldEventsTag`. */
-  readonly oldNodes: Set<string> = new Set();
   readonly #node: HostNode;
   /** The measured clocks, by clock id. `baseMs` is the other node's wall clock minus this node's monotonic clock. */
   readonly #clocks = new BoundedMap<number, { readonly baseMs: number; readonly errorMs: number }>(clocksMax);
@@ -40,9 +32,7 @@ export class PeerClocks {
 
   constructor(node: HostNode) {
     this.#node = node;
-    this.#subscription = node.rpc.instances$(peersContract).subscribe(({ kind, instance: { node: name, tags } }) => {
-      if (kind === 'added' && tags[heldEventsTag] === undefined) this.oldNodes.add(name);
-      else this.oldNodes.delete(name);
+    this.#subscription = node.rpc.instances$(peersContract).subscribe(({ kind, instance: { node: name } }) => {
       this.#timers.get(name)?.();
       this.#timers.delete(name);
       if (kind === 'added' && name !== node.name) this.#schedule(name, 0);

@@ -9,7 +9,6 @@ import type { Placement } from '../../../state/placement/api.ts';
 import type { ChangeQueryResult } from '../state/change-queries.ts';
 import type { RuleQueries } from '../state/rule-host.ts';
 
-/** Nodes of earlier releases do not have this service. */
 const changesContract = defineService('scalebus.rule-changes', {
   version: '1.0.0',
   methods: {

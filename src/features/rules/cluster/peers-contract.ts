@@ -12,16 +12,10 @@ export const peersContract = defineService('scalebus.rule-state', {
   methods: {
     /** Returns the node's wall-clock time. */
     clock: call<void, number>(),
-    /**
-     * Returns the alarms that the node owns. `mayCut` means that the caller understands `OwnAlarms.isCut`, which
-     * earlier releases do not.
-     */
-    alarms: call<AlarmQuery & { readonly mayCut?: boolean }, readonly OwnAlarms[]>({ idempotent: true }),
+    /** Returns the alarms that the node owns. */
+    alarms: call<AlarmQuery, readonly OwnAlarms[]>({ idempotent: true }),
     change: call<AlarmCommand, Alarm>(),
-    /**
-     * Returns a page of the mutes, or `undefined` if they match `digest`. Earlier releases have neither this method nor
-     * `tellMutes`.
-     */
+    /** Returns a page of the mutes, or `undefined` if they match `digest`. */
     readMutes: call<{ readonly after: string; readonly digest?: number }, readonly MuteRecord[] | undefined>({
       idempotent: true,
     }),

@@ -1,6 +1,7 @@
-import { ClusterError, readField } from '../../../base/errors.ts';
+import { ClusterError } from '../../../base/errors.ts';
 import { every } from '../../../base/time/every.ts';
 import { waitUntil } from '../../../base/time/waiting.ts';
+import { tagsFor040 } from '../../../host/upgrade-from-0.4.ts';
 import type { RuleRunner } from '../rule-runner.ts';
 import type { KeyedRule } from '../state/keyed-rule.ts';
 import { type OwnAlarms, PageSize } from '../state/own-alarms.ts';
@@ -8,7 +9,7 @@ import type { RuleCluster } from '../state/rule-host.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { SharedMutes } from '../mutes/shared-mutes.ts';
 import { readQuery, readAlarmCommand } from './cluster-alarms.ts';
-import { heldEventsTag, nameToClockId, PeerClocks } from './peer-clocks.ts';
+import { nameToClockId, PeerClocks } from './peer-clocks.ts';
 import { PeerQueries } from './peer-queries.ts';
 import { peersContract } from './peers-contract.ts';
 import { serveAlarms } from './serve-alarms.ts';
@@ -48,7 +49,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         const areKeysLoaded = (): boolean =>
           [...alarmRules()].every(([name, keyed]) => name !== (query.rule ?? name) || keyed.isRead);
         await waitUntil(parts.clock, loadWaitMs, areKeysLoaded, (check) => every(parts.clock, 20, check));
-        return listLocalAlarms(alarmRules(), query, readField(input, 'mayCut') === true);
+        return listLocalAlarms(alarmRules(), query);
       },
       change: (input) => {
         const { wish: action, ...request } = readAlarmCommand(input.wish, input);
@@ -59,7 +60,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         return keyed.request(action, request);
       },
     },
-    { id: 'node', tags: { [heldEventsTag]: '1' } },
+    { id: 'node', tags: tagsFor040.rules },
   );
   serveAlarms(node);
   const clocks = new PeerClocks(node);
@@ -80,7 +81,6 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     slots: slotCount,
     clockId: nameToClockId(node.name),
     aheadOf: (clockId) => clocks.aheadOf(clockId),
-    hasOldNodes: () => clocks.oldNodes.size > 0,
     // Lets a rule ask the owner of a key whether an event would change its state, so that other events need not be
     // forwarded.
     changeQueries: queries,
@@ -90,16 +90,14 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
 
 /**
  * Lists the alarms that this node owns. It returns one more than `limit`, which shows whether another page follows. The
- * cursor `after` is a rule name and a key, separated by a space. `mayCut` means that the caller understands truncated
- * responses, so the list may also end early at a size limit.
+ * cursor `after` is a rule name and a key, separated by a space. The list may also end early at a size limit.
  */
 function listLocalAlarms(
   rules: ReadonlyMap<string, KeyedRule>,
   { rule, after = '', limit }: ReturnType<typeof readQuery>,
-  mayCut: boolean,
 ): OwnAlarms[] {
   const [afterRule = ''] = after.split(' ', 1);
-  const size = mayCut ? new PageSize() : undefined;
+  const size = new PageSize();
   let remaining = limit + 1;
   return (rule === undefined ? [...rules.keys()].toSorted() : [rule]).flatMap((name) => {
     const localAlarms = rules

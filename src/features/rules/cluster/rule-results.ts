@@ -29,7 +29,7 @@ export interface RuleRow {
   readonly hint?: string;
 }
 
-/** A row as one node sends it to the node that sums all rows. Earlier releases do not send the extra fields. */
+/** A row as one node sends it to the node that sums all rows. */
 export interface ServedRow extends RuleRow {
   readonly hasAlarm?: boolean;
   readonly missingField?: string;

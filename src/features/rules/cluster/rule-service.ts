@@ -199,7 +199,7 @@ function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
     ...(isNewer ? { lastError } : {}),
     ...(hint === undefined ? {} : { hint }),
     ...(missingField === undefined ? {} : { missingField }),
-    // A node of an earlier release does not send `hasAlarm`, and may be the first to respond.
+    // Nodes can run different versions of a rule.
     ...(hasAlarm === true ? { hasAlarm } : {}),
   };
 }

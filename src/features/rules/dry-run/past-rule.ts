@@ -127,7 +127,6 @@ export class PastRule {
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
       onMissingField: (field) => monitor.recordMissingField(field),
       onClockReset: (key, timeMs) => monitor.onClockReset(key, timeMs),
-      mayHold: () => true,
     });
     this.#totalTable = rule.total && new TotalTable(rule.total, (bytes) => void (this.#bytes += bytes));
     this.#fromFilter = toFilter((rule.total ?? rule).from);

@@ -220,7 +220,7 @@ export class PlanReader {
     if (alarm === undefined) return { where, evaluatedWhere: undefined };
     const evaluated = this.#toPartialWhere(where, 'failing');
     return {
-      where: alarm.ifMissing === 'evaluate' ? evaluated : this.#toPartialWhere(where, 'missing'),
+      where: alarm.evaluatesMissing ? evaluated : this.#toPartialWhere(where, 'missing'),
       evaluatedWhere: evaluated && ((message) => tryEvaluate(evaluated, message)),
     };
   }
@@ -250,8 +250,7 @@ export class PlanReader {
     }
     // Nodes share the state of a rule only if they use the same role name. Turning on replication can make a rule
     // strict, but only an explicit `strict` changes the name, so the rule keeps its state. Adding `total` does change
-    // the name: a node of an earlier release may still run the rule without the total, and must not own the keys of the
-    // new version.
+    // the name: a node that still runs the rule without the total must not own the keys of the new version.
     const roleVariant = (['at', 'total'] as const).find((one) => this.#find(one) !== undefined);
     const role: RoleName = `rule${roleVariant === undefined ? '' : (`-${roleVariant}` as const)}${strict === true ? '-strict' : ''}/${name}`;
     return hasState ? { name: role, strict } : undefined;

@@ -71,13 +71,14 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     return holds === undefined ? [] : [{ name, holds }];
   });
   const dependsOnAbsence =
-    ifMissing === 'evaluate' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
+    unknownIf === 'failing' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
   let isAbsenceRead: boolean | undefined;
   const timesWithin = times === undefined || within === undefined ? undefined : { count: times, withinMs: within };
   return {
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
-    ifMissing,
+    evaluatesMissing: unknownIf === 'failing',
+    warnsOfIgnored: ifMissing === undefined,
     evaluated: { raise: toFailingMode(raiseText, raise), clear: toFailingMode(clearText, clear) },
     findMissing: (message) =>
       missingFinders.reduce<string | undefined>((found, one) => found ?? one(message), undefined),

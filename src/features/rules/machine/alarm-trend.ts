@@ -3,7 +3,7 @@
  * not only the value at the raise.
  *
  * The trend changes with most reports, so it is not part of the stored `Alarm`. A change of the trend alone needs no
- * write, and a node of an earlier release, which would not update it, drops it when it writes the key.
+ * write.
  */
 import { pathToKeys } from '../../../base/value-paths.ts';
 import type { Alarm, AlarmReading } from '../api/rule-state.ts';
@@ -56,7 +56,10 @@ export function updateTrend(trend: AlarmTrend, alarm: Alarm, event: TrendEvent, 
   return values === trend.values ? trend : { ...trend, values };
 }
 
-/** Starts the trend of an alarm that an earlier release has raised or written, from the properties that it names. */
+/**
+ * Starts the trend of an alarm that was stored before 0.4.0, whose record has none, from the properties that it names.
+ * The record does not have the topic, so this waits for the next event.
+ */
 export function recoverTrend({ raisedMs, readings = [] }: Alarm, topic: string): AlarmTrend {
   const values = readings.map(({ property, value, limit }): TrackedValue => {
     const path = property === undefined ? [] : ['value', 'properties', ...pathToKeys(property)];

@@ -1,7 +1,7 @@
 /**
  * The binary format of a record, which is the stored and replicated state of one key of a rule, such as one device. It
  * has a header, the times and the numbers of the open windows as varints, and then, only if needed, all other values
- * encoded by the codec. Earlier releases read these records too, so the layout must stay compatible.
+ * encoded by the codec. Stored records can end before any of the `ExtraFields`, and only this file knows that.
  */
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
 import { ClusterError } from '../../../base/errors.ts';
@@ -100,7 +100,7 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   return state;
 }
 
-/** Fields that were added to the format later. They are stored as one more list after those of the windows. */
+/** Fields that most keys do not need. They are stored as one more list after those of the windows. */
 type ExtraFields = [
   KeyState['held'],
   KeyState['lateRun'],
@@ -115,8 +115,6 @@ type ExtraFields = [
 function stateToValues(state: KeyState) {
   const { windows, readings, hits, previous, published, event, cause, alarm, ended } = state;
   const lists = windows.map(({ values }) => values);
-  // Newer fields go into an extra list. An earlier release reads only one list per window, and rejects a record that
-  // grows anywhere else.
   if (state.hasEventOrder) lists.push(stateToExtraFields(state));
   return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
 }

@@ -20,7 +20,7 @@ export function toIncreases(
     const reading = inputs[index];
     if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
     // The array stores one `Meter` per aggregate, in five sections: first all `from` values, then all `step` values,
-    // and so on. This layout is compatible with an earlier release, which knows only the first section.
+    // and so on. A stored array can end after the first section.
     const meterStates = (state.readings ??= []);
     while (meterStates.length < 5 * length) meterStates.push(undefined);
     const baseline = meterStates[index];

@@ -52,11 +52,6 @@ export interface RuleEffects {
   readonly onEvaluated?: ((event: RuleMessage) => void) | undefined;
   /** Called when the device clock of a key was reset and shows `timeMs`. Its event is treated as happening now. */
   onClockReset(key: string, timeMs: number): void;
-  /**
-   * Whether events may wait in the key's reorder buffer for older ones to arrive. False while a node of an earlier
-   * release could take over a key, because it does not know that buffer and would lose the events in it.
-   */
-  mayHold(): boolean;
   /** Finds the device that an alarm is about, from the message that caused it or, without one, from its key alone. */
   readonly findDevice?: ((alarm: Alarm, cause: RuleMessage | undefined) => string | undefined) | undefined;
   /** Finds the model of a product. If undefined, the reason of an alarm has no titles and units. */

@@ -126,11 +126,6 @@ export class RuleMachine {
     return this.#alarm?.show(state, nowMs);
   }
 
-  /** Releases all events of the reorder buffer to their windows immediately. */
-  releaseAll(state: KeyState, nowMs: number): void {
-    if (this.plan.window !== undefined) this.#releaseBuffered(state, this.plan.window, Infinity, nowMs);
-  }
-
   /** Clears the alarm of a key whose device was removed, and returns a fresh state without timers. */
   forget(state: KeyState, request: AlarmRequest, nowMs: number): KeyState {
     if (state.alarm?.active === true) this.request(state, 'clear', request, nowMs);
@@ -209,7 +204,7 @@ export class RuleMachine {
    */
   #reportUnknown(event: RuleEvent, wouldCount: boolean | undefined): void {
     if (wouldCount === undefined) this.#effects.onUnknownResult?.();
-    else if (wouldCount && this.plan.alarm?.ifMissing === undefined) this.#effects.onIgnoredEvent?.(event);
+    else if (wouldCount && this.plan.alarm?.warnsOfIgnored !== false) this.#effects.onIgnoredEvent?.(event);
   }
 
   /**
@@ -305,13 +300,9 @@ export class RuleMachine {
   #addOrBufferEvent(state: KeyState, plan: WindowPlan, event: RuleEvent, timeMs: number): RuleOutcome {
     const { lateMs } = this.plan;
     const { usedMs: nowMs, skewMs = 0 } = state;
-    // The buffer is bypassed if the rule does not wait for late events, if buffering is not allowed now, or if the
-    // whole event would have to be buffered and is too large.
-    if (
-      lateMs === 0 ||
-      !this.#effects.mayHold() ||
-      (this.#needsOrder && estimateStoredBytes(event.value) > valueBytesMax)
-    ) {
+    // The buffer is bypassed if the rule does not wait for late events, or if the whole event would have to be buffered
+    // and is too large.
+    if (lateMs === 0 || (this.#needsOrder && estimateStoredBytes(event.value) > valueBytesMax)) {
       this.#releaseBuffered(state, plan, timeMs, nowMs);
       if (!this.#prepareAndFilter(state, event, timeMs)) return 'filtered';
       const isWindowFull = this.#addToWindows(

@@ -120,11 +120,10 @@ export interface AlarmPlan {
   /** `raise` and `clear` return `undefined` if their result for the event is unknown. */
   readonly raise: RuleValue<boolean | undefined> | undefined;
   readonly clear: RuleValue<boolean | undefined> | undefined;
-  /**
-   * How missing fields are treated. It is `undefined` if the rule does not set it. That behaves like `unknown`, but
-   * logs a warning when an event is ignored, because the author may not know of the option.
-   */
-  readonly ifMissing: 'unknown' | 'evaluate' | undefined;
+  /** True if only a failed evaluation makes a condition unknown, and not a field that is missing or `null`. */
+  readonly evaluatesMissing: boolean;
+  /** True if an ignored event logs a warning. The rule does not set `ifMissing`, so its author may not know of it. */
+  readonly warnsOfIgnored: boolean;
   /**
    * The conditions as they would behave under `ifMissing: evaluate`, to detect events that the default ignores. They
    * return `undefined` if the evaluation fails.

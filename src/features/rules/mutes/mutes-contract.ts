@@ -5,11 +5,10 @@ import type { Mute, MuteChange, MuteRequest } from '../api/rule-state.ts';
 /** Adds `tenant` to the input of a call. If it is set, the call reaches only the mutes of that tenant. */
 export type OfTenant<Input = object> = Input & { readonly tenant?: string | undefined };
 
-/** Mutes are a separate service, so that no call is routed to a node of an earlier release. */
 const service = {
   name: 'scalebus.mutes',
   version: '1.0.0',
-  absent: { code: 'not-found', text: 'no node of this release runs a rule with an alarm; see scalebus rule ls' },
+  absent: { code: 'not-found', text: 'no node runs a rule with an alarm; see scalebus rule ls' },
 } as const;
 
 /** The RPC method behind `Alarms.mute`. */

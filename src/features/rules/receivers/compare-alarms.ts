@@ -12,9 +12,8 @@ const pageMax = 500;
 
 /**
  * Reconciles the queue of a receiver, which sends alarms to a mailbox, webhook or chat, with the cluster's list of
- * active alarms. The queue can miss alarm changes: those from before the receiver existed, those from nodes of an
- * earlier release, and those that arrived while it was full. This function adds the missing raises and clears. It does
- * nothing unless this node owns the queue.
+ * active alarms. The queue can miss alarm changes: those from before the receiver existed, and those that arrived while
+ * it was full. This function adds the missing raises and clears. It does nothing unless this node owns the queue.
  *
  * The queue keeps the last change of each alarm, even after sending it. Its id there is `placeOf(alarm)`, which
  * consists of the rule and the key, such as a device id.

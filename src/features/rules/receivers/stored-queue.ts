@@ -96,7 +96,6 @@ type Request =
   | readonly ['changed', readonly Alarm[], isPresent?: boolean]
   | readonly ['deliveries', readonly (AlarmRef & { readonly line?: string })[]]
   | readonly ['summary', when?: 'after sends']
-  // An owner of an earlier release takes this for a plain request for the summary.
   | readonly ['summary', when: 'edge changed', edge: string];
 
 /**
@@ -491,8 +490,7 @@ export class StoredQueue {
 
   /**
    * Placement hands a slot over only when its running calls have ended. So this makes a call that lasts as long as the
-   * sends in flight. Otherwise the next owner would not learn of them, and people would get a message twice. An owner of
-   * an earlier release treats the call as a plain request for the summary.
+   * sends in flight. Otherwise the next owner would not learn of them, and people would get a message twice.
    */
   #delayHandover(): void {
     const { codec, logger, kind, name } = this.#deps;

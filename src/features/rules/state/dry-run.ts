@@ -98,7 +98,6 @@ export class DryRun {
       failed: countEffect,
       onClockReset: countEffect,
       count: () => undefined,
-      mayHold: () => realEffects.mayHold(),
       findMute: realEffects.findMute,
       extendWait: realEffects.extendWait,
       onEvaluated: realEffects.onEvaluated,

@@ -277,10 +277,7 @@ export class KeyedRule {
     return (await this.#callOwner<[Alarm]>(request.key, [action, request]))[0];
   }
 
-  /**
-   * Clears the alarm and the timers of a key whose device was removed. An owner of an earlier release only clears the
-   * alarm.
-   */
+  /** Clears the alarm and the timers of a key whose device was removed. */
   async forget(key: string, removalTopic: string): Promise<void> {
     const request = { rule: this.state.store.machine.plan.name, key, note: 'the device was removed' };
     this.#queries?.abandon(key);
@@ -442,7 +439,6 @@ export class KeyedRule {
     if (slot === undefined) return;
     // Run the queued events now. Later events go straight to the next owner, and would overtake them.
     this.#keyQueue?.flushAll((key) => this.#role.placed.slotOf(key) === index, slot);
-    this.state.releaseHeld(slot);
     this.state.writeForOthers(slot);
   }
 

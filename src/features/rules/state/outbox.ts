@@ -54,8 +54,7 @@ export interface OutboxDeps extends Pick<BacklogOutputsDeps, 'expired'> {
 type StoredOutput = readonly [key: string, number: number, output: KeyOutput, alarm?: unknown];
 
 /**
- * Fields that disguise a delayed output as the reminder of a muted alarm. An earlier release does not know delayed
- * outputs, and would run all actions again. For a change with these fields it runs none, and writes no history.
+ * A delayed output is stored as the reminder of a muted alarm, which runs no action by itself, and has these fields.
  */
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 

@@ -18,8 +18,8 @@ export interface OwnAlarms {
    * incomplete.
    */
   readonly partial: boolean;
-  /** True if a slot of this rule never has two owners, even in a partition. Releases up to 0.3.0 omit it. */
-  readonly isStrict?: boolean;
+  /** True if a slot of this rule never has two owners, even in a partition. */
+  readonly isStrict: boolean;
   /** True if the page was truncated because of its size. Its last alarm only indicates that another page follows. */
   readonly isCut?: true;
 }

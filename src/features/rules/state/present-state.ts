@@ -71,8 +71,7 @@ const quietFailuresMax = 3;
  * Backfills the joins and alarms of a rule that has just started with the current state of the cluster: device states,
  * latest values and retained messages. Otherwise the rule would miss a condition that began before it.
  *
- * Each node backfills only the keys that it owns. These events are therefore never forwarded, and no node of an earlier
- * release mistakes one for a new event.
+ * Each node backfills only the keys that it owns. These events are therefore never forwarded.
  *
  * The work runs in rounds: a first one soon after the start, another whenever this node gains a slot or a round fails,
  * and a last one after `lastRoundMs`. Only the last round evaluates devices that lost their node and may still

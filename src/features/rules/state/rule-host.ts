@@ -147,11 +147,6 @@ export interface RuleCluster {
   readonly clockId: number;
   /** Returns how many milliseconds this node's clock is ahead of another clock, or 0 if that is unknown. */
   aheadOf(clockId: number): number;
-  /**
-   * True while a node with rules runs an earlier release, which cannot read events that are held for reordering, or
-   * delayed outputs.
-   */
-  hasOldNodes?(): boolean;
   /** Sends and serves change queries. If undefined, every event is forwarded to the owner of its key. */
   readonly changeQueries?: RuleQueries;
   /** The mutes of the cluster. If undefined, no alarm is muted. */
@@ -164,7 +159,7 @@ export interface RuleCluster {
  */
 export interface RuleQueries {
   serve(role: string, respond: (events: Uint8Array) => ChangeQueryResult): Unlisten;
-  /** Returns `undefined` if the key has no owner, or its owner runs an earlier release. */
+  /** Returns `undefined` if the key has no owner, or its owner does not serve queries at present. */
   findOwner(role: string, key: string): string | undefined;
   /** Sends a query to an owner. Never rejects: if there is no response in time, the result is empty. */
   query(owner: string, role: string, events: Uint8Array): Promise<ChangeQueryResult>;

@@ -45,10 +45,7 @@ export const outputMark = '\u0001';
 /** Key prefix of the record of a topic's latest value. */
 export const latestMark = '\u0002';
 
-/**
- * Key prefix of a record with event ids. It extends `latestMark`: no topic begins with `#`, and an older node deletes
- * such a record.
- */
+/** Key prefix of a record with event ids. It extends `latestMark`, because no topic begins with `#`. */
 export const seenMark = '\u0002#';
 
 /** True for a valid result of `each`. Keys with one of the reserved prefixes are not valid. */

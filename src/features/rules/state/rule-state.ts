@@ -155,7 +155,6 @@ export class RuleState {
         this.evaluatedKeys?.add(stateKeyOf(event));
       },
       onClockReset: (key, timeMs) => monitor.onClockReset(key, timeMs),
-      mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
       findMute: deps.findMute,
       findDevice: deps.findDevice,
       findModel: deps.findModel,
@@ -520,15 +519,11 @@ export class RuleState {
 
   /**
    * Stores an output now, and runs it after `waitMs`. `stepItemId` identifies the step and its `forEach` item, for
-   * which a key has at most one delayed output. If the key has moved, its next owner reruns the original output. While
-   * the cluster has a node of an earlier release, the output is dropped, because that node would run all actions for
-   * its record.
+   * which a key has at most one delayed output. If the key has moved, its next owner reruns the original output.
    */
   delay(key: string, stepItemId: string, output: KeyOutput, waitMs: number): void {
     const slot = this.slot(this.#deps.placed.slotOf(key));
-    if (slot !== undefined && this.#effects.mayHold()) {
-      this.outbox.delay({ slot, key, line: stepItemId, output }, waitMs);
-    }
+    if (slot !== undefined) this.outbox.delay({ slot, key, line: stepItemId, output }, waitMs);
     this.scheduleWrite();
   }
 
@@ -577,21 +572,6 @@ export class RuleState {
     this.#deps.joins().latest?.readReceived(() => this.#deps.placed.records(slot.index));
     this.store.saveTrends(slot);
     this.write(slot);
-  }
-
-  /**
-   * Adds the events that are held for reordering to their windows before a handover, if a node of an earlier release
-   * could get the slot. That node would not see them.
-   */
-  releaseHeld(slot: OwnedSlot): void {
-    const { store } = this;
-    const { time, window } = store.machine.plan;
-    if (time === undefined || window === undefined || this.#effects.mayHold()) return;
-    for (const state of store.statesOf(slot)) {
-      if (state.held === undefined) continue;
-      store.machine.releaseAll(state, this.time.now());
-      store.save(slot, state);
-    }
   }
 
   release(slot: OwnedSlot): void {

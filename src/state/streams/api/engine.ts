@@ -8,7 +8,7 @@ export { ConsumedEvent } from '../consumers/consumed-event.ts';
 export { toSettings } from '../consumers/consumer-options.ts';
 export { smallFileBytes } from '../definition.ts';
 export type { HostedStream } from '../hosted-stream.ts';
-export { type LogGeneration, singleGeneration } from '../generations/log-generations.ts';
+export type { LogGeneration } from '../generations/log-generations.ts';
 export type { LocalStreams } from '../local-streams.ts';
 export { type Chunk, chunkToBytes, readChunk } from '../machine/chunk.ts';
 export { type RecordHead, RecordHeadReader, writeRecordHead } from '../machine/record-head.ts';

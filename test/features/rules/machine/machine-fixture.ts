@@ -5,14 +5,13 @@ import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 /** The machine of a rule, and the list that gets its outputs. */
-export function createMachine(text: string, mayHold = true): { machine: RuleMachine; outputs: unknown[] } {
+export function createMachine(text: string): { machine: RuleMachine; outputs: unknown[] } {
   const outputs: unknown[] = [];
   const { plan } = yamlToRules(text, new Simulator({ seed: 1 }))[0] ?? assert.fail();
   const machine = new RuleMachine(plan, {
     join: () => undefined,
     count: () => undefined,
     onClockReset: () => assert.fail('no clock was reset'),
-    mayHold: () => mayHold,
     output: (_key, { output }) => void outputs.push(output),
     failed: (error) => assert.ifError(error),
   });

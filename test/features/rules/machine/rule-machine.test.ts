@@ -86,10 +86,6 @@ describe('events that arrive out of order within late', () => {
   it('give the correct consumption of a meter', () =>
     assert.deepEqual(play(createMachine(meter), passing), [[3, 25_000, 25_003]]));
 
-  it('do not count a whole meter reading as consumption while an earlier release prevents buffering', () => {
-    assert.deepEqual(play(createMachine(meter, false), passing), [[2, 25_001, 25_003]]);
-  });
-
   it('are shown in their window while buffered, and are buffered only up to a limit', () => {
     const { machine } = createMachine(`${timed}late: 1h\nwindow: 1d`);
     const state = new KeyState('k');

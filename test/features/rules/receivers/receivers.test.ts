@@ -208,7 +208,7 @@ describe('a receiver', () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops'), ruleOf('leak'));
     await site.send('/leak/k', 1, 30_000);
-    // A node of an earlier release knows no receivers.
+    // The node does not know the receiver yet.
     receiversOf(site.plant.node('a')).findReceivers = () => new Map();
     await site.send('/leak/k', 0);
     await site.send('/leak/m', 1, 620_000);

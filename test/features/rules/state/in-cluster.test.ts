@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
-import { defineService } from '../../../../src/cluster/rpc/contract.ts';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
-import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.ts';
@@ -124,32 +122,6 @@ describe('stateful rules in a cluster', () => {
     );
     const concerns = names.flatMap((name) => healthOf(cluster.node(name)).listRaisedWarnings());
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of rule/r'));
-  });
-
-  it('neither buffer events nor hand them over while a node of an earlier release runs rules', async () => {
-    const rules = await start(`${head}time: nowMs\nlate: 1h\nwindow: { count: 1 }\nto: /out/x`, {}, ['a', 'b']);
-    const { cluster } = rules;
-    const key = devices.find((device) => rules.ownerOf(device) === 'b') ?? assert.fail();
-    let count = 0;
-    cluster.node('a').bus.subscribe('/out/x', () => (count += 1));
-    await send(cluster, 'a', [key], 1);
-    const counts = [count];
-    const old = await cluster.settle(cluster.start('d'));
-    const handlers = { clock: () => old.parts.clock.wallMs(), alarms: () => [], change: () => assert.fail() };
-    const { readMutes: _read, tellMutes: _tell, ...methods } = peersContract.methods;
-    old.rpc.register(defineService(peersContract.name, { version: '1.0.0', methods }), handlers, { id: 'node' });
-    for (const step of [
-      () => cluster.settle(cluster.stop('b')),
-      () => send(cluster, 'a', ['x'], 1),
-      () => cluster.settle(cluster.stop('d')),
-      () => send(cluster, 'a', ['y'], 1),
-    ]) {
-      await cluster.pass(2000);
-      await step();
-      await cluster.pass(2000);
-      counts.push(count);
-    }
-    assert.deepEqual(counts, [0, 1, 2, 2, 2]);
   });
 
   it('run no action before the replica has the change', async () => {

@@ -3,7 +3,6 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
-import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
 import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.ts';
 import { NodeHealth, healthOf } from '../../../../src/host/node-health.ts';
@@ -166,12 +165,6 @@ describe('a rule with large values', () => {
       listed.push(...alarms.map(({ key }) => key));
     }
     assert.deepEqual(listed, [...keys, ...keys]);
-    // A node of an earlier release would take a short answer for the end of the list.
-    const answers = await cluster.settle(node.rpc.callAll(peersContract, 'alarms', {}));
-    assert.equal(
-      answers.flatMap((one) => (one.kind === 'value' ? one.value : [])).flatMap(({ alarms }) => alarms).length,
-      100,
-    );
     cluster.node('a').bus.publish('/in/new', { hot: true, note });
     await cluster.pass(1000);
     const concern = healthOf(cluster.node(rules.ownerOf('new') ?? ''))

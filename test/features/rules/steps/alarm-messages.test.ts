@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.ts';
-import { defineService } from '../../../../src/cluster/rpc/contract.ts';
-import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.ts';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.ts';
 import { Outbox } from '../../../../src/features/rules/state/outbox.ts';
 import { OwnedSlot } from '../../../../src/features/rules/state/owned-slot.ts';
@@ -29,20 +27,11 @@ async function sentFor(text: string, ...events: readonly (readonly [string, bool
 }
 
 /** A node at which the second raise of an alarm waits for the limit. */
-async function startWithDelayed(hasOldNode = false) {
-  const rules = new SimRules(1, ['a', 'old'], { rules: (clock) => yamlToRules(leak + notify(), clock) });
+async function startWithDelayed() {
+  const rules = new SimRules(1, ['a'], { rules: (clock) => yamlToRules(leak + notify(), clock) });
   const { cluster } = rules;
   await rules.start('a');
   await rules.awaitStable();
-  if (hasOldNode) {
-    await cluster.settle(cluster.start('old'));
-    const contract = defineService(peersContract.name, {
-      version: '1.0.0',
-      methods: { clock: peersContract.methods.clock },
-    });
-    cluster.node('old').rpc.register(contract, { clock: () => 0 });
-    await cluster.pass(5000);
-  }
   const sent: unknown[] = [];
   actionServicesOf(cluster.node('a')).fetch = async ({ body }) => {
     sent.push(body);
@@ -97,13 +86,7 @@ describe('the rate limit for messages about an alarm', () => {
     assert.deepEqual(sent, ['k raised', 'k cleared', 'k raised']);
   });
 
-  it('stores no message while a node runs 23bcc59, which does not support mutes', async () => {
-    const { cluster, sent } = await startWithDelayed(true);
-    await cluster.pass(600_000);
-    assert.deepEqual(sent, ['k raised', 'k cleared']);
-  });
-
-  it('stores a delayed message as a muted reminder, for which 98126cf8 runs no action', () => {
+  it('stores a delayed message as a muted reminder', () => {
     const [codec, slot, clock] = [createMsgpackCodec(), new OwnedSlot(0), new Simulator({ seed: 1 })];
     const ran: unknown[] = [];
     const run = (one: unknown): undefined => void ran.push(one);

@@ -82,7 +82,6 @@ export class KeyReplay {
       join: () => undefined,
       count: () => undefined,
       onClockReset: () => undefined,
-      mayHold: () => true,
       output: (_key, { output }) => void this.#outputs.push(output),
       failed: (error) => {
         throw error;

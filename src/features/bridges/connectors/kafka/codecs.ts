@@ -18,10 +18,7 @@ export const codecNames: readonly CompressionAlgorithmValue[] = ['none', 'gzip',
 const snappyMagic = Buffer.from('\x82SNAPPY\0', 'latin1');
 const snappyHeadBytes = 16;
 
-/**
- * Compresses records. Snappy is written as one raw block, as librdkafka does. Java can read that too, while earlier
- * releases of scalebus cannot read Java's framing.
- */
+/** Compresses records. Snappy is written as one raw block, as librdkafka does. Java can read that too. */
 export function compress(kafka: Kafka, codec: CompressionAlgorithmValue, plain: Buffer): Buffer {
   return kafka.compressionsAlgorithms[codec].compressSync(plain);
 }

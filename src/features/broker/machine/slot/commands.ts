@@ -35,9 +35,6 @@ export interface OpenCommand {
 /**
  * Suffix of the connection id that makes an `open` tentative: if the client id already has a connection, the slot
  * responds with `takenOver` instead of ending that connection.
- *
- * The mark is part of the id because brokers of earlier releases could not decode a new field. They ignore the suffix,
- * and end the existing connection immediately.
  */
 export const tentativeSuffix = '_';
 
@@ -127,7 +124,7 @@ export interface SlotRoute {
   readonly filters: readonly string[];
   /**
    * The same subscriptions in detail, which a broker uses in place of `filters`. They are missing if there are too
-   * many, if the slot needs every message, or if its owner runs an earlier release.
+   * many, or if the slot needs every message.
    */
   readonly hashes?: FilterHashes | undefined;
   readonly members: readonly SharedMember[];

@@ -1,8 +1,8 @@
 /**
  * Summarizes many MQTT filters as a few wider ones. Persistent sessions are partitioned into _slots_, and each slot
  * announces a _route_ to all brokers, which says what messages it needs. A slot can have thousands of subscriptions, so
- * its route has only their hashes and this summary. Brokers use the summary if the slot has too many filters to hash,
- * or if they run an earlier release. It may attract unneeded messages, but never misses one.
+ * its route has only their hashes and this summary. Brokers use the summary if the slot has too many filters to hash.
+ * It may attract unneeded messages, but never misses one.
  */
 
 /** Maximum number of filters in the route of a slot. */

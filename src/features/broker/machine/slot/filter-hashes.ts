@@ -98,8 +98,8 @@ export class FilterHashIndex {
 }
 
 /**
- * Encodes the hashes as a filter that matches no topic, because topics contain no `#`. Brokers of earlier releases
- * could not decode a new field of a route, but they store this filter and pass it on like any other.
+ * Encodes the hashes as a filter that matches no topic, because topics contain no `#`. A route is sent with this filter
+ * after its own.
  */
 export function hashesToFilter({ shapes, digits }: FilterHashes): string {
   return `${filterPrefix}${shapes.join(',')};${digits}`;

@@ -1,7 +1,7 @@
 /**
  * Combinators for the binary format in which MQTT brokers store their records and send requests to each other. A
  * _layout_ reads and writes one type, as in `fields({ id: text, at: uint })`. The bytes have no field names or tags, so
- * a change to an existing layout breaks stored data and brokers of earlier releases.
+ * a change to an existing layout breaks stored data and rolling upgrades.
  */
 import { BytePool } from '../../../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../../../base/bytes.ts';

@@ -57,7 +57,7 @@ export class SlotPacketUses {
 
   /**
    * Returns the counters for a connection of a persistent session, or `undefined` unless replication is strict. Only
-   * strict replication guarantees that no broker runs an earlier release, which would not update the counters.
+   * strict replication guarantees that a slot never has two owners, whose counters would differ.
    */
   open(clientId: string, connection: string): PacketUses | undefined {
     if (this.#journal.host.isStrict?.() !== true) return undefined;

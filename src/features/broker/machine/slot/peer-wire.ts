@@ -51,7 +51,7 @@ const wireRoute = fields<Omit<SlotRoute, 'hashes'>>({
   filters: list(text),
   members: list(member),
 });
-/** The hashes of a route are written as its last filter, so that earlier releases can still read it. */
+/** The hashes of a route are written as its last filter. */
 const route: Layout<SlotRoute> = {
   write: (writer, value) => {
     const { filters, hashes } = value;
@@ -104,8 +104,8 @@ const command = kinds<Command>({
 type Opened = Omit<Extract<SlotResponse, { kind: 'opened' }>, 'kind'>;
 
 /**
- * The encoded forms of an `opened` response that earlier releases cannot read. `counted` has `packetIdUses`, the
- * session's counters of packet identifiers, and `settled` stands for `isSettled`.
+ * The encoded forms of an `opened` response with optional fields. `counted` has `packetIdUses`, the session's counters
+ * of packet identifiers, and `settled` stands for `isSettled`.
  */
 type Counted = Omit<Opened, 'isSettled'> & { readonly kind: 'counted'; readonly packetIdUses: PacketUses };
 type Settled = Omit<Opened, 'isSettled'> & { readonly kind: 'settled' };

@@ -19,8 +19,7 @@ const envelopePrefix = '$SYS/delayed#/';
 export const delayedKeyPrefix: string = keyPrefixes.retained + envelopePrefix;
 
 /**
- * Wraps a delayed message in a retained message, the envelope. Brokers of earlier releases know no delayed messages,
- * but can accept and store an envelope.
+ * Wraps a delayed message in a retained message, the envelope. A slot stores and replicates it like any other.
  *
  * The envelope's topic contains the wall time `dueAt` and then `id`, both padded, so that topics sort in the order of
  * publication. For that, each id from one broker MUST be longer or greater than the previous one. `account` is the

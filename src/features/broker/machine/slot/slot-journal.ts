@@ -336,8 +336,8 @@ function belongsInLastWrite({ key, value }: SlotChange): boolean {
  * `awaitWills` stores a wait as a progress record, with this name as its source and the start time of the waiting
  * connection as its number.
  *
- * That reuses an existing kind of record for two reasons. Brokers of earlier releases can read and expire it. And when
- * the two sides of a partition are merged, the higher number wins, which is that of the later connection.
+ * Such a record expires by itself. And when the two sides of a partition are merged, the higher number wins, which is
+ * that of the later connection.
  */
 function toWaitSource(willId: string): string {
   return `${willId} awaited`;

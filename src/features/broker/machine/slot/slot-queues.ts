@@ -312,7 +312,7 @@ function deliveryKey(messageId: string, clientId: string): string {
 
 /**
  * The serial under which a withheld command is stored. It looks like the last command of an ordinary source, so that
- * earlier releases can also read and clean up the record.
+ * its record is read and cleaned up in the same way.
  */
 function toWithheld({ source, number }: Serial): Serial {
   return { source: `${source} withheld`, number };

@@ -24,8 +24,7 @@ const layout: Layout<MessageFields> = {
     time.write(writer, message.expiresAt);
     if (message.properties === undefined) writer.u8(0);
     else writeProperties(writer, message.properties);
-    // `retainer` is the user whose quota pays for a retained message. It comes last, because earlier releases ignore
-    // the bytes after the properties.
+    // `retainer` is the user whose quota pays for a retained message. It is optional, so it comes last.
     if (message.retainer !== undefined) writer.text(message.retainer);
   },
   read: (reader) => {
