@@ -26,9 +26,7 @@ function createKnownOperations(): string {
     .toSorted();
   return [
     notice,
-    ...files.map(
-      (path) => `import type { operations as ${nameOf(path)} } from '../../src/${path.replace(/ts$/, 'js')}';\n`,
-    ),
+    ...files.map((path) => `import type { operations as ${nameOf(path)} } from '../../src/${path}';\n`),
     '\n/** Every operation and command, with its types. */\nexport type KnownOperation =',
     ...files.map((path) => `\n  | (typeof ${nameOf(path)})[number]`),
     ';\n',

@@ -1,7 +1,7 @@
 /**
  * What this release does only for nodes, edges and commands of 0.4.0, so that a cluster upgrades node by node. 0.4.0
- * takes a peer that lacks one of these announcements for an older release, and then refuses work or degrades. Nothing
- * here is read by this release. The next release deletes this file, and the compiler then finds each use.
+ * refuses work or degrades if a peer lacks one of these announcements, and it sends a few things in a form of its own.
+ * The next release deletes this file, and the compiler then finds each use.
  */
 
 /** Tags of service instances, by service. */
