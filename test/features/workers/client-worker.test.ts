@@ -109,12 +109,12 @@ describe('a client worker whose report of free places fails', () => {
 });
 
 describe('a client worker whose handler throws', () => {
-  it('reports the cause and the requested retry, and only the message to a node that rejects those', async () => {
+  it('reports the cause and the requested retry', async () => {
     const sim = new SimCluster(1, ['a']);
     const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
     const bodies: string[] = [];
     requests.request = async (_path, body) => {
-      if (bodies.push(String(body)) === 1) throw new ClusterError('invalid-value', 'unknown field');
+      bodies.push(String(body));
       return JSON.parse('{"tasks": [{"status": "ok"}]}');
     };
     requests.follow = async (_path, _body, _abort, receive) => {
@@ -128,18 +128,17 @@ describe('a client worker whose handler throws', () => {
       bodies[0] ?? '',
       /"name":"RetryLaterError","stack":" +at .*"message":"status 429".*"retryDelayMs":2000/,
     );
-    assert.deepEqual(bodies.slice(1), ['{"tasks":[{"id":"task","error":"busy"}]}']);
+    assert.equal(bodies.length, 1);
   });
 });
 
 describe('a client worker whose result cannot be sent', () => {
-  it('reports why, and only completes the task at a node that rejects that', async () => {
+  it('reports why, and completes the task', async () => {
     const sim = new SimCluster(1, ['a']);
     const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
     const entries: unknown[] = [];
     requests.request = async (_path, body = '') => {
       if (entries.push(...JSON.parse(body).tasks) === 1) throw new ClusterError('too-large', 'HTTP 413');
-      if (entries.length === 2) throw new ClusterError('invalid-value', 'unknown field');
       return JSON.parse('{"tasks": [{"status": "ok"}]}');
     };
     requests.follow = async (_path, _body, _abort, receive) => {
@@ -151,7 +150,6 @@ describe('a client worker whose result cannot be sent', () => {
     assert.deepEqual(entries, [
       { id: 'task', result: 'large' },
       { id: 'task', resultError: 'too-large' },
-      { id: 'task' },
     ]);
   });
 });

@@ -3,7 +3,7 @@ import type { RuleActivity } from '../../../../src/features/rules/rule-view.ts';
 import { addToTally, countStage } from '../../../../web/views/rules/step-counts.ts';
 
 describe('the counts of steps', () => {
-  it('add summaries and the single entries of an earlier release, and keep a rare sample', () => {
+  it('add summaries and single entries, and keep a rare sample', () => {
     const event = { kind: 'event', rule: 'r', topic: '/a', value: 1 } as const;
     const flood = Array.from({ length: 10 }, (_, atMs): RuleActivity => ({
       ...event,
