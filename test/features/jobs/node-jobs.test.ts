@@ -18,6 +18,8 @@ import type {
 import { RetryLaterError, UnrecoverableError } from '../../../src/features/jobs/api/job-errors.ts';
 import { jobs as jobsFeature } from '../../../src/features/jobs/feature.ts';
 import { listStates } from '../../../src/features/jobs/job-states.ts';
+import { RegistryRuns } from '../../../src/features/jobs/registry/registry-runs.ts';
+import { importOpen } from '../../../src/features/jobs/stream/job-move.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import { eachPage } from '../../../src/host/operations/paging.ts';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
@@ -88,6 +90,19 @@ const startMany = (many: readonly JobStart[]): Promise<boolean[]> =>
   sim.settle(sim.node('a').jobs.startMany('work', many));
 const save = (lock: JobRun): Promise<number> => sim.settle(sim.node('a').registry.put('/progress', '1', { lock }));
 const workLong = (): Promise<void> => sleep(sim.simulator, 1e9);
+
+/** Stores waiting runs that have lost their worker twice. */
+async function storeLostTwice(ids: readonly string[]): Promise<void> {
+  const registryRuns = new RegistryRuns('work', sim.node('a').registry);
+  for (const id of ids) {
+    const record = { format: 1, id, attempt: 2, failures: 0, handovers: 0 };
+    await sim.settle(sim.node('a').registry.put(registryRuns.paths.run(id), JSON.stringify(record)));
+  }
+  if (keepers.length === 0) return;
+  const { leaders } = await sim.settle(hostOf(sim.node('k1')).use(jobsFeature));
+  const { journal } = await sim.settle(leaders.use('work'));
+  await sim.settle(importOpen(journal, registryRuns, await sim.settle(registryRuns.readBoard())));
+}
 
 function withoutTimes(found: JobStatus | undefined): JobStatus {
   const { createdAtMs: _createdAtMs, startedAtMs: _startedAtMs, ...rest } = must(found, 'a status');
@@ -610,9 +625,8 @@ describeStores('a run that kills its worker', () => {
 
   it('is retried in isolation, even from the runs of other jobs', async () => {
     await startNodes('a');
-    const { jobs, registry: keys } = sim.node('a');
-    const record = { format: 1, id: 'x', attempt: 2, failures: 0, handovers: 0 };
-    await sim.settle(keys.put('/jobs/work/live/runs/x', JSON.stringify(record)));
+    const { jobs } = sim.node('a');
+    await storeLostTwice(['x']);
     await define('a', {}, () => sleep(sim.simulator, 5000));
     await sim.until(() => runs.length === 1);
     await sim.settle(jobs.define('other', {}, async () => (await jobs.status('work', 'x'))?.state));
@@ -623,10 +637,7 @@ describeStores('a run that kills its worker', () => {
   it('leaves half of the workers to the other runs, and is logged', async () => {
     await startNodes('a', 'b');
     for (const name of programs) await define(name, { concurrency: 4 }, ({ attempt }) => attempt > 1 && workLong());
-    for (let index = 0; index < 12; index += 1) {
-      const record = { format: 1, id: `s${index}`, attempt: 2, failures: 0, handovers: 0 };
-      await sim.settle(sim.node('a').registry.put(`/jobs/work/live/runs/${record.id}`, JSON.stringify(record)));
-    }
+    await storeLostTwice(Array.from({ length: 12 }, (_none, index) => `s${index}`));
     await sim.pass(3000);
     await startMany(Array.from({ length: 20 }, (_none, index) => ({ id: String(index) })));
     await sim.pass(2000);
@@ -636,10 +647,7 @@ describeStores('a run that kills its worker', () => {
 
   it('blocks other runs only for a limited time, since it may be waiting for them', async () => {
     await startNodes('a');
-    for (const id of ['x', 'y']) {
-      const record = { format: 1, id, attempt: 2, failures: 0, handovers: 0 };
-      await sim.settle(sim.node('a').registry.put(`/jobs/work/live/runs/${id}`, JSON.stringify(record)));
-    }
+    await storeLostTwice(['x', 'y']);
     await define('a', {}, workLong);
     await sim.pass(9000);
     assert.equal(runs.length, 1);
