@@ -56,16 +56,9 @@ export const derivedHeader = 'scalebus-derived';
  */
 export const bothSidesHeader = 'scalebus-both-sides';
 
-/**
- * Begins the list in `bothSidesHeader` if the other side has the release 0.3.0 or an earlier one, which names only the
- * rules that get the event itself. Their outputs have just this value, by which all further rules count as the same.
- */
-export const allRules = '*';
-
 /** Checks whether the other side of a link has run the same rule for the same cause. */
 export function isRunOnBothSides(headers: BusEvent['headers'], rule: string): boolean {
-  const rules = headers[bothSidesHeader];
-  return rules !== undefined && (rules === allRules || rules.split(' ').includes(rule));
+  return headers[bothSidesHeader]?.split(' ').includes(rule) === true;
 }
 
 /**
@@ -73,11 +66,9 @@ export function isRunOnBothSides(headers: BusEvent['headers'], rule: string): bo
  * made the message. A bridge omits it.
  */
 export function markAsDerived(headers: Record<string, string>, rule = ''): void {
-  if (headers[viaHeader] === undefined) return;
-  if (!isRunOnBothSides(headers, rule)) {
-    if (headers[bothSidesHeader] !== undefined) delete headers[bothSidesHeader];
-    headers[derivedHeader] = '1';
-  } else if (headers[bothSidesHeader]?.startsWith(allRules) === true) headers[bothSidesHeader] = allRules;
+  if (headers[viaHeader] === undefined || isRunOnBothSides(headers, rule)) return;
+  if (headers[bothSidesHeader] !== undefined) delete headers[bothSidesHeader];
+  headers[derivedHeader] = '1';
 }
 
 /**

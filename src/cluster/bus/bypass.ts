@@ -93,15 +93,9 @@ export interface BusBypass {
   ): Receipt | Promise<ConfirmReport>;
   /**
    * Hands an event that a group member did not handle to another member, and to nobody else, and waits until it is
-   * handled. `except` MUST list the nodes without `groupOnlyCapability`. Rejects with `too-large` if the headers have
-   * no space for the mark.
+   * handled. Rejects with `too-large` if the headers have no space for the mark.
    */
-  redeliverToGroup(
-    event: BusEvent,
-    group: string,
-    except: readonly string[],
-    timeoutMs: number,
-  ): Promise<ConfirmReport>;
+  redeliverToGroup(event: BusEvent, group: string, timeoutMs: number): Promise<ConfirmReport>;
   /**
    * Returns the node whose member of a group would get an event now. `except` lists other nodes that must not be
    * chosen.

@@ -46,15 +46,14 @@ export function createBypass(deps: BypassDeps): BusBypass {
       core.onPublished?.(topic);
       return sent;
     },
-    redeliverToGroup: (event, group, except, timeoutMs) => {
+    redeliverToGroup: (event, group, timeoutMs) => {
       checkRunning();
       return publishConfirmed(
         {
           // Reuse the confirmation logic with a substitute publisher. It declines the fast path for local delivery, and
           // sends the event only to the group.
           tryLocalOnly: () => undefined,
-          startConfirmed: (_topic, _value, _options, observer) =>
-            dispatcher.redeliverToGroup(event, group, except, observer),
+          startConfirmed: (_topic, _value, _options, observer) => dispatcher.redeliverToGroup(event, group, observer),
         },
         deps,
         { topic: event.topic, value: event.value },

@@ -114,16 +114,8 @@ export class Dispatcher {
     };
   }
 
-  /**
-   * Hands an event that one member of a group has not handled to another member, and to nobody else. `except` lists
-   * other nodes that must not be chosen.
-   */
-  redeliverToGroup(
-    received: BusEvent,
-    group: string,
-    except: readonly string[],
-    observer: PublishObserver,
-  ): ObservedPublish {
+  /** Hands an event that one member of a group has not handled to another member, and to nobody else. */
+  redeliverToGroup(received: BusEvent, group: string, observer: PublishObserver): ObservedPublish {
     const { topic, value, headers } = received;
     const ttlMs = (OwnEvent.findExpiry(received) ?? Infinity) - this.#deps.clock.now();
     if (ttlMs < 0) return nothingPublished;
@@ -133,7 +125,7 @@ export class Dispatcher {
     const broadcast = findTopicError(topic) !== undefined;
     const options = { headers, ...(ttlMs < Infinity && { ttlMs }) };
     const event = { topic, broadcast, options, observer, mark: groupOnlyMark };
-    const { sent, isLocal, done } = this.#dispatchToGroups(event, value, [group], new Set(except));
+    const { sent, isLocal, done } = this.#dispatchToGroups(event, value, [group], new Set());
     // The barriers are countdown latches. If a member on this node was chosen, it has a new barrier: keep the caller's
     // closed until that one opens, and release the count with which the new one started.
     observer.done?.hold();
@@ -143,7 +135,7 @@ export class Dispatcher {
       receipt: { ...emptyReceipt, local: Number(isLocal), nodes: sent.nodes },
       accepted: sent.accepted,
       refused: sent.refused,
-      chooseOtherMembers: (groups, lost) => this.#dispatchToGroups(event, value, groups, new Set([...except, ...lost])),
+      chooseOtherMembers: (groups, lost) => this.#dispatchToGroups(event, value, groups, lost),
     };
   }
 

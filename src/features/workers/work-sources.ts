@@ -313,7 +313,7 @@ function joinGroup(parts: SourceDeps, session: WorkerSession): WorkSource {
  */
 async function forwardEvent({ host, id }: SourceDeps, event: BusEvent): Promise<boolean> {
   const { bus } = host.clusterParts;
-  const { confirmed, missing } = await bus.bypass.redeliverToGroup(event, id.name, [], forwardTimeoutMs);
+  const { confirmed, missing } = await bus.bypass.redeliverToGroup(event, id.name, forwardTimeoutMs);
   if (confirmed.length > 0) return true;
   // The other node reports a failure of its handler, and the bus reports a lost link, so neither counts as a drop here.
   const wasReceived = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');

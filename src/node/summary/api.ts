@@ -1,10 +1,7 @@
 import type { SubscriptionStats } from '../../cluster/bus/api.ts';
 import type { ProcessUsage } from '../../io/metrics/process-usage.ts';
 
-/**
- * Input of a node's built-in `stats` method that requests a `NodeSummary`. A node of an earlier release responds with
- * all rows and without `totals`.
- */
+/** Input of a node's built-in `stats` method that requests a `NodeSummary`. */
 export interface SummaryQuery {
   /** Maximum number of rows in each list of the summary. The rows that lose or queue the most events come first. */
   readonly rowsMax: number;

@@ -18,13 +18,10 @@ export interface NodeFigures {
   readonly reports: number;
   /** Active alarms that the node owns. */
   readonly alarms: number;
-  /** Messages queued in the node's bridges. Unknown for a node of an earlier release. */
-  readonly bridges: number | undefined;
-  /**
-   * Events that consumers of the node's streams have not acknowledged. Unknown for a node of an earlier release that
-   * has a bridge.
-   */
-  readonly consumers: number | undefined;
+  /** Messages queued in the node's bridges. */
+  readonly bridges: number;
+  /** Events that consumers of the node's streams have not acknowledged. */
+  readonly consumers: number;
   /** If this node is an edge (a remote site): its records that the hub, the central cluster, has not stored yet. */
   readonly edges: number;
 }

@@ -53,7 +53,7 @@ describe('the queued tasks of a worker that leaves', function suite() {
       worker.gone.cancel();
       await site.pass(1000);
       const broadcast = { topic: '/own/*', value: 1024, headers: {}, source: 'a', captures: {} };
-      await site.settle(hostOf(site.node('b')).clusterParts.bus.bypass.redeliverToGroup(broadcast, 'own', [], 1000));
+      await site.settle(hostOf(site.node('b')).clusterParts.bus.bypass.redeliverToGroup(broadcast, 'own', 1000));
       assert.deepEqual([member, others, dropped], [upTo(1025).slice(1), [upTo(1024), upTo(1024)], 0]);
     });
 

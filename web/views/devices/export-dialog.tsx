@@ -58,7 +58,7 @@ export function ExportDialog({
     }
     const table = new DeviceTable();
     for (const device of devices) table.add(device);
-    // Without a byte order mark, Excel reads the file in a legacy encoding.
+    // Without a byte order mark, Excel reads the file in the code page of Windows.
     const lines =
       format === 'csv'
         ? [`\uFEFF${table.header()}`, ...devices.map((one) => table.line(one))]
