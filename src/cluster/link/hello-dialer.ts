@@ -138,8 +138,8 @@ export class HelloDialer {
 
   #onChallenge(response: Uint8Array): void {
     const decoded = decodeHello(response);
-    if (decoded?.kind === 'challenge')
-      this.#checkChallenge(decoded.message, { hello: this.#hello, challenge: response });
+    const transcript = { hello: this.#hello, challenge: response };
+    if (decoded?.kind === 'challenge') this.#checkChallenge(decoded.message, transcript);
     else this.fail('malformed');
   }
 

@@ -4,7 +4,6 @@
  */
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.ts';
 import { ClusterError, errorText } from '../../base/errors.ts';
-import { byMethod, findCapable } from '../capabilities.ts';
 import type { BuiltInService, Wire, WireInput, WireOutput } from './wire.ts';
 
 /** A node whose call failed or timed out. */
@@ -21,8 +20,8 @@ export interface NodeResponses<Output> {
 
 /** The nodes that have a service, or one method of it, sorted. */
 export function nodesOf(rpc: RpcApi, { name }: BuiltInService, method?: string): readonly string[] {
-  const nodes = findCapable(rpc.instances(name), method === undefined ? () => true : byMethod(method));
-  return [...new Set(nodes)].toSorted();
+  const instances = rpc.instances(name).filter(({ service }) => method === undefined || method in service.methods);
+  return [...new Set(instances.map(({ node }) => node))].toSorted();
 }
 
 /** Throws `not-found` immediately if no node has the service. A call would wait for the service to appear. */

@@ -31,7 +31,7 @@ export class StartMarker {
       .toSorted((one, other) => one - other);
   }
 
-  /** The marked sequence. `undefined` for a log that has never had two segments, or that an earlier release wrote. */
+  /** The marked sequence. `undefined` for a log that has never had two segments, or was stored without a marker. */
   get first(): number | undefined {
     return this.#marked.at(-1);
   }

@@ -1,4 +1,3 @@
-/* oxlint-disable typescript/no-deprecated -- the old name `allows` must keep working */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';

@@ -5,8 +5,6 @@ import { readField } from '../../../src/base/errors.ts';
 import { toLoginName } from '../../../src/base/tenant-names.ts';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.ts';
 import { loadDevices } from '../../../src/features/devices/api/directory.ts';
-import { healthOf } from '../../../src/host/node-health.ts';
-import { resourceContract } from '../../../src/state/resources/operations.ts';
 import { message } from '../../features/broker/broker-fixture.ts';
 import { Plant } from '../../state/resources/plant.ts';
 import { allRights, key, subscribe, TenantSite } from './tenant-site.ts';
@@ -361,22 +359,5 @@ describe('tenants in a cluster', () => {
     assert.deepEqual(stored.match(/"topic":"[^"]*"|"level":7/g), ['"topic":"/out/b1"', '"level":7']);
     assert.doesNotMatch(await site.read('admin@zeta', 'streams/out/events'), /level/);
     assert.match(await site.read('admin@zeta', 'alarms'), /"key":"b1"/);
-  });
-
-  it('cannot be added while a node runs an earlier release, and such a node raises a warning', async () => {
-    const { plant, node } = await TenantSite.start({}, ['b']);
-    const isConcern = (): boolean =>
-      healthOf(node)
-        .listRaisedWarnings()
-        .some(({ subject }) => subject === 'tenants');
-    // The service as earlier releases offer it: without tags.
-    const older = plant.node('b').rpc.register({ ...resourceContract, methods: {} }, {}, { id: 'older' });
-    await plant.pass(6000);
-    await assert.rejects(plant.commit('{ kind: tenant, name: next }'), /upgrade these nodes first.*: b/);
-    assert.equal(isConcern(), true);
-    older.stop();
-    await plant.pass(6000);
-    await plant.apply('{ kind: tenant, name: next }');
-    assert.equal(isConcern(), false);
   });
 });

@@ -109,7 +109,7 @@ describe('registerClass', () => {
     await fc.assert(fc.property(value, check));
   });
 
-  it('writes only what earlier releases can store and forward, in any form', () => {
+  it('writes only what a node without the class can store and forward, in any form', () => {
     const forwarded = { price: envelope('Price', '2.5') };
     assert.deepEqual(codec.encode({ price: new Price('2.5') }), codec.encode(forwarded));
     const [encoder, decoder] = [codec.createEncoder(new Set(codec.capabilities)), codec.createDecoder()];

@@ -60,8 +60,9 @@ describe('node options', () => {
       [{ rpc: { retry: { attemptsMax: 2 } } }, /takes no option attemptsMax/],
       [{ nodes: [{ name: 'a', address: 'a:1', zone: 'north' }] }, /takes no option zone/],
     ];
-    for (const [options, message] of removed)
+    for (const [options, message] of removed) {
       assert.throws(() => resolve(options), { code: 'invalid-options', message });
+    }
   });
 
   it('ignore undefined, as in key: process.env.KEY', () => {

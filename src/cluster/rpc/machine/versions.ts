@@ -1,7 +1,7 @@
 /**
  * Says whether a contract of version `offered` has everything that one of version `expected` has. That is the caret range
  * of semantic versioning: `offered` is at least `expected`, and has the same numbers up to the first that is not zero.
- * So 1.2.0 satisfies 1.1.0, but 0.2.0 does not satisfy 0.1.0.
+ * So 1.2.0 satisfies 1.1.0, but 0.8.0 does not satisfy 0.7.0.
  */
 export function satisfiesVersion(offered: string, expected: string): boolean {
   if (offered === expected) return true;
