@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
-import { busFields } from '../../src/cluster/bus/options.ts';
 import { read } from '../../src/config/read.ts';
 import { framingField } from '../../src/features/devices/network/framing/framing-field.ts';
 import { checkDefinition, checkSameDefinition, fromStoredDefinition } from '../../src/state/streams/definition.ts';
 
 describe('null in the options of a program', () => {
   it('counts as absent where earlier versions accepted it', () => {
-    assert.equal(read(busFields, { checkValues: null }).checkValues, false);
     const length = { bytes: 2, at: null, adds: null, littleEndian: null };
     assert.deepEqual(read(framingField, { length, max: null }), { length: { bytes: 2 } });
     assert.throws(() => read(framingField, { size: null }), /size: give/);

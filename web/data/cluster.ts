@@ -36,7 +36,7 @@ export interface ViewProps {
 
 /** Reads a metric of a node by its name without the prefix `scalebus_`. */
 export function metricOf(stats: NodeSummary | undefined, name: string): number | undefined {
-  return stats?.totals?.metrics[`scalebus_${name}`];
+  return stats?.totals.metrics[`scalebus_${name}`];
 }
 
 /** Number of events that a node has dropped, or whose delivery is unknown. */
@@ -82,7 +82,7 @@ function toCluster(
   const rate = createRate(baselineNodes);
   // A rate needs two samples of a node. Until every responding node has two, the sum over the cluster would be too low,
   // so no point is added to the charts. `countLostEvents` serves as an arbitrary counter for this test.
-  const hasRates = nodes.every((node) => node.stats?.totals === undefined || rate(node, countLostEvents) !== undefined);
+  const hasRates = nodes.every((node) => node.stats === undefined || rate(node, countLostEvents) !== undefined);
   const appendPoint = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
     points === undefined || !hasRates
       ? (points ?? [])
@@ -92,7 +92,7 @@ function toCluster(
     rate,
     published: appendPoint(
       previous?.published,
-      sumOf(nodes, ({ stats }) => stats?.totals?.publishedPerSecond),
+      sumOf(nodes, ({ stats }) => stats?.totals.publishedPerSecond),
     ),
     sent: appendPoint(
       previous?.sent,
@@ -125,7 +125,7 @@ function findRegistryProblems(nodes: readonly SampledNode[]): readonly Problem[]
 function createRate(baselineNodes: readonly SampledNode[]): Cluster['rate'] {
   return ({ name, stats }, read) => {
     const before = baselineNodes.find((one) => one.name === name)?.stats;
-    if (before?.totals === undefined || stats?.totals === undefined) return undefined;
+    if (before === undefined || stats === undefined) return undefined;
     const value =
       (1000 * ((read(stats) ?? Number.NaN) - (read(before) ?? Number.NaN))) /
       (stats.totals.nowMs - before.totals.nowMs);

@@ -22,7 +22,7 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
             of={[
               ['Nodes', countNodes(data), 'answer now'],
               ['Events', rateToText(data.published.at(-1)?.[1]), 'published on all nodes'],
-              ['Subscriptions', sumOf(data.nodes, ({ stats }) => stats?.totals?.subscriptions), 'on all nodes'],
+              ['Subscriptions', sumOf(data.nodes, ({ stats }) => stats?.totals.subscriptions), 'on all nodes'],
               [
                 'Lost events',
                 <Losses of={sumOf(data.nodes, ({ stats }) => countLostEvents(stats))} />,
@@ -46,7 +46,7 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
 /** The table of all nodes, including former members. `rate` returns the increase per second of a node's counter. */
 function NodeTable({ cluster: { nodes, gone: formerMembers, rate } }: { cluster: Cluster }): VNode {
   const cpuOf = (node: SampledNode): VNode | undefined => {
-    const cpuMsPerSecond = rate(node, ({ totals }) => totals?.process?.cpuMs);
+    const cpuMsPerSecond = rate(node, ({ totals }) => totals.process?.cpuMs);
     // 1000 ms of CPU time per second is one full core.
     return cpuMsPerSecond === undefined ? undefined : (
       <Bar share={cpuMsPerSecond / 1000} text={`${Math.round(cpuMsPerSecond / 10)} %`} />
@@ -68,11 +68,11 @@ function NodeTable({ cluster: { nodes, gone: formerMembers, rate } }: { cluster:
           ['State', ({ status, error }) => <Badge of={error === undefined ? status : 'no answer'} />],
           ['Address', ({ address }) => <Code of={address} />],
           ['Version', versionOf],
-          ['Uptime', ({ stats }) => durationToText(stats?.totals?.process?.upMs), 'right'],
+          ['Uptime', ({ stats }) => durationToText(stats?.totals.process?.upMs), 'right'],
           ['CPU', cpuOf, 'right'],
-          ['Memory', ({ stats }) => bytesToText(stats?.totals?.process?.memoryBytes), 'right'],
-          ['Published', ({ stats }) => rateToText(stats?.totals?.publishedPerSecond), 'right'],
-          ['Lost', ({ stats }) => <Losses of={stats?.totals && countLostEvents(stats)} />, 'right'],
+          ['Memory', ({ stats }) => bytesToText(stats?.totals.process?.memoryBytes), 'right'],
+          ['Published', ({ stats }) => rateToText(stats?.totals.publishedPerSecond), 'right'],
+          ['Lost', ({ stats }) => <Losses of={stats && countLostEvents(stats)} />, 'right'],
         ]}
       />
     </Card>

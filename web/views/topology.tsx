@@ -145,7 +145,7 @@ function Drawing({ nodes, lanes }: { nodes: readonly SampledNode[]; lanes: reado
           </text>
           <text y="15">
             {error === undefined ? status : 'no answer'}
-            {stats && ` · ${rateToText(stats.totals?.publishedPerSecond)}`}
+            {stats && ` · ${rateToText(stats.totals.publishedPerSecond)}`}
           </text>
         </g>
       ))}

@@ -50,7 +50,7 @@ export interface NodeSummary {
   readonly lanes: readonly LaneSummary[];
   readonly subscriptions: readonly SubscriptionSummary[];
   readonly topics: readonly { readonly topic: string; readonly count: number; readonly perSecond?: number }[];
-  readonly totals?: NodeTotals;
+  readonly totals: NodeTotals;
 }
 
 /** A subscription whose pattern matches a topic, or nearly. */
