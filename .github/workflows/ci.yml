@@ -44,7 +44,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The tests of compatibility read the earlier releases from the history.
+          # The tests of compatibility build the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/debian

@@ -19,6 +19,7 @@ const buildRelease =
 
 /** The tests of the package that CI runs. */
 const basicPackageTests = [
+  'test/compatibility/documented-programs.slow.test.ts',
   'test/package/contents.test.ts',
   'test/package/core-entry.test.ts',
   'test/package/first-example.test.ts',
@@ -35,12 +36,13 @@ const sampleRegistry = { test: 'test/servers/registry-stores.test.ts', suite: 't
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
 
 /**
- * These files run alone. The first would starve the gates beside it. The second runs a whole cluster of an old release in one process, and that
- * loses the leader of its registry if it gets only a part of a core. The third keeps all cores busy.
+ * These files run alone. The first would starve the gates beside it. The next two run a whole cluster in one process, and that loses the
+ * leader of its registry if it gets only a part of a core. The last keeps all cores busy.
  */
 const exclusiveTests = new Set([
   'test/bench/overload.test.ts',
-  'test/compatibility/data-folders.slow.test.ts',
+  'test/compatibility/stored-plants.slow.test.ts',
+  'test/compatibility/upgrade-under-load.slow.test.ts',
   'test/integration/jobs/kills.test.ts',
 ]);
 
@@ -109,7 +111,7 @@ export function listLongStages(): Stage[] {
     check('site', 'npm run docs:build'),
     { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 900 } as const,
     ...eachFile('downloads', 'internet'),
-    ...eachFile('compatibility', 'loopback'),
+    ...eachFile('compatibility', 'loopback').map((gate) => withVariables('SCALEBUS_LONG=1', gate)),
     ...eachFile('servers', 'loopback').map((gate) => withVariables('SCALEBUS_LONG=1', gate)),
     historyOnCurrentPostgres(),
     ...eachFile('processes', 'loopback').map((gate) => withVariables('SCALEBUS_NAMESPACES=1', gate)),

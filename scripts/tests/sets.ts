@@ -9,7 +9,7 @@ import { readdirSync, readFileSync } from 'node:fs';
  * - `processes`: whole files that start processes or take long. Their nodes may find each other on loopback.
  * - `package`: tests that install the packed package. They need the registry of npm.
  * - `reference`: the procedures of production, on a cluster of real processes with everything on. They need Linux and the history of git.
- * - `compatibility`: programs, data and nodes of the earlier releases. They need the history of git.
+ * - `compatibility`: the data of every release, and nodes of the previous one. Its first build needs the history of git and the registry of npm.
  * - `servers`: tests with installed servers of other projects.
  * - `downloads`: the same, with servers and images that Maven or npm must fetch first.
  * - `faults`: real nodes are killed, cut off, starved and lose their disks. They need Linux and root.

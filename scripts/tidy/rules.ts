@@ -189,7 +189,7 @@ export const docRule: FileRule = (source) => {
 
 /** The kinds of files that may be committed. This keeps the output of tools out. */
 const keptFile =
-  /(?:\.(?:tsx?|mts|css|html|m?js|py|java|go|xml|md|json|jsonl|ya?ml|conf|txt|hex|pem|svg|segment|gitignore|helmignore|gitattributes|editorconfig|nvmrc|python-version)|\/go\.(?:mod|sum)|^\.ci\/run|^LICENSE|^docs\/pictures\/console-\w+\.webp|^deploy\/(?:Dockerfile|Dockerfile\.dockerignore|scalebus\.service))$/;
+  /(?:\.(?:tsx?|mts|css|html|m?js|py|java|go|xml|md|json|jsonl|ya?ml|conf|txt|hex|pem|svg|segment|gitignore|helmignore|gitattributes|editorconfig|nvmrc|python-version)|\/go\.(?:mod|sum)|^\.ci\/run|^LICENSE|^docs\/pictures\/console-\w+\.webp|^test\/fixtures\/releases\/\w+\/data\.tar\.zst|^deploy\/(?:Dockerfile|Dockerfile\.dockerignore|scalebus\.service))$/;
 
 /**
  * Names what does not belong under version control: profiles, compiled code and other files that tools leave behind.

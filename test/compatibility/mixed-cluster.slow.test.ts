@@ -7,6 +7,7 @@ import { firstValueFrom } from 'rxjs';
 import { readField } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/index.ts';
 import { eventually } from '../integration/process-fixture.ts';
+import { findDifferences } from './differences.ts';
 import { needRelease, previousRelease } from './previous-release.ts';
 import { Plant, readValues } from './plant.ts';
 import { loadRelease, loadToday, type Product } from './product.ts';
@@ -386,24 +387,15 @@ function toStable(name: string, value: unknown): unknown {
 }
 
 function compareSessions(expected: Session, actual: Session): readonly string[] {
-  return commands.flatMap((line, index) => findDifferences(expected[index], actual[index], `${line}: `));
+  return commands.flatMap((line, index) => findDifferences(expected[index], actual[index], `${line}: `, isTolerated));
 }
 
 const endMarkBytes = 64;
 
-/** Today may print more fields. */
-function findDifferences(expected: unknown, actual: unknown, path: string): readonly string[] {
-  const difference = [`${path} was ${JSON.stringify(expected)}, and is ${JSON.stringify(actual)}`];
+function isTolerated(path: string, expected: unknown, actual: unknown): boolean {
   // The revisions of the registry also count what the nodes write for themselves.
   const isRevision = /^registry .*revision$/i.test(path) && typeof expected === typeof actual;
   // Both releases add a mark to the end of a log after some seconds of rest, so only the slower run may have it.
   const isEndMark = /^stream .*\.bytes$/.test(path) && Math.abs(Number(expected) - Number(actual)) === endMarkBytes;
-  if (expected === actual || isRevision || isEndMark) return [];
-  if (typeof expected !== 'object' || expected === null || typeof actual !== 'object' || actual === null) {
-    return difference;
-  }
-  if (Array.isArray(expected) && (!Array.isArray(actual) || actual.length !== expected.length)) return difference;
-  return Object.entries(expected).flatMap(([name, value]) =>
-    findDifferences(value, Reflect.get(actual, name), `${path}.${name}`),
-  );
+  return isRevision || isEndMark;
 }

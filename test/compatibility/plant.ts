@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { unknown } from 'valibot';
 import { readField } from '../../src/base/errors.ts';
-import type { BridgeEnd, ClusterNode, NodeOptions, StreamDefinition } from '../../src/index.ts';
+import { textToBytes } from '../../src/base/text.ts';
+import type { BridgeEnd, BridgeMessage, ClusterNode, NodeOptions, StreamDefinition } from '../../src/index.ts';
 import { drawLabel, eventually } from '../integration/process-fixture.ts';
 import { joinTimeoutMs } from '../patient-join.ts';
 import { type Product, quiet } from './product.ts';
@@ -14,7 +15,7 @@ export const definitions = {
   orders: { copies: 2 },
   payments: { strict: true },
   readings: {
-    topics: ['/reading/**', '/device/**'],
+    topics: ['/reading/**', '/device/boiler/**'],
     retention: { ageMs: 86_400_000, bytes: 100_000_000, events: 1000, eventsPerTopic: 100, untilAcknowledged: true },
     whenFull: 'refuse',
     sync: 'always',
@@ -22,7 +23,7 @@ export const definitions = {
   halls: { sources: [{ edge: '*', stream: 'hall' }] },
 } as const satisfies Readonly<Record<string, StreamDefinition>>;
 
-/** A resource of every kind, with the spellings of 23bcc59. */
+/** A resource of every kind. */
 const resources = `
 { kind: role, name: hall, publish: [/hall/**] }
 ---
@@ -72,6 +73,8 @@ queueAgeMaxMs: 3600000
 `;
 
 const profile = "{ product: meter, topics: [{ topic: 'meters/{device}', report: { volts: value } }] }";
+
+export const dataKey = 'a data key with 32 characters or more';
 
 /** The name of a node of the plant. */
 export type NodeName = 'a' | 'b' | 'c';
@@ -165,13 +168,8 @@ export class Plant {
 
   /** Connects to the broker of the resources. `messages` gets `topic payload` of all that arrives. */
   async connect(options: IClientOptions, messages: string[] = []): Promise<MqttClient> {
-    const findPort = (): string | undefined =>
-      this.a.rpc.instances('scalebus.mqtt')[0]?.tags['address']?.match(/:(\d+)/)?.[1];
-    await eventually('the broker listens', () => findPort() !== undefined);
-    const client = mqtt.connect(`mqtt://127.0.0.1:${findPort()}`, { reconnectPeriod: 0, ...options });
+    const client = await connectClient(this.a, options, messages);
     this.#stops.push(() => client.endAsync(true));
-    client.on('message', (topic, payload) => messages.push(`${topic} ${String(payload)}`));
-    await new Promise((resolve, reject) => client.once('connect', resolve).once('error', reject));
     return client;
   }
 
@@ -199,7 +197,7 @@ export class Plant {
       registry: { voters: [0, 1, 2].map((at) => `127.0.0.1:${first + at}`) },
       copies: 3,
       history: true,
-      dataKey: 'a data key with 32 characters or more',
+      dataKey,
     };
   }
 
@@ -217,18 +215,10 @@ export class Plant {
   #create(product: Product, name: string, options: NodeOptions): ClusterNode {
     const data = join(this.#folder, name);
     const node = product.createNode({ name, data, port: 0, seeds: [], label: this.#label, logger: quiet, ...options });
-    const end: BridgeEnd = {
-      configure: () => ({
-        connect: async () => ({
-          send: async (batch) => {
-            this.delivered.push(...batch.map(({ value }) => value));
-            return [];
-          },
-          close: async () => undefined,
-        }),
-      }),
-    };
-    node.bridges.defineEnd('kept', end);
+    node.bridges.defineEnd(
+      'kept',
+      createKeptEnd(({ value }) => void this.delivered.push(value)),
+    );
     this.#stops.push(() => node.stop());
     return node;
   }
@@ -241,6 +231,60 @@ async function hasLeader({ registry }: ClusterNode): Promise<boolean> {
   } catch (error) {
     if (readField(error, 'code') === 'quorum-lost') return false;
     throw error;
+  }
+}
+
+/** A connector of bridges that passes each message to a function. */
+export function createKeptEnd(keep: (message: BridgeMessage) => void): BridgeEnd {
+  const send = async (batch: readonly BridgeMessage[]) => {
+    for (const message of batch) keep(message);
+    return [];
+  };
+  return { configure: () => ({ connect: async () => ({ send, close: async () => undefined }) }) };
+}
+
+/** The ports of the MQTT brokers in the cluster of a node. */
+export function findBrokerPorts({ rpc }: ClusterNode): readonly number[] {
+  return rpc.instances('scalebus.mqtt').flatMap(({ tags }) => tags['address']?.match(/(?<=:)\d+/)?.map(Number) ?? []);
+}
+
+/** Connects to a broker in the cluster of a node. `messages` gets `topic payload` of all that arrives. */
+export async function connectClient(
+  node: ClusterNode,
+  options: IClientOptions,
+  messages: string[],
+): Promise<MqttClient> {
+  await eventually('the broker listens', () => findBrokerPorts(node).length > 0);
+  const client = mqtt.connect(`mqtt://127.0.0.1:${findBrokerPorts(node)[0]}`, { reconnectPeriod: 0, ...options });
+  client.on('message', (topic, payload) => messages.push(`${topic} ${String(payload)}`));
+  await new Promise((resolve, reject) => {
+    client.once('connect', resolve).once('error', reject);
+    client.once('close', () => reject(new Error('the broker has closed the connection')));
+  });
+  return client;
+}
+
+/** Applies resources, waits until they run, and returns their revision. */
+export async function applyDocuments({ resources: all }: ClusterNode, documents: readonly string[]): Promise<number> {
+  const { revision } = await all.apply([{ file: 'more.yaml', text: documents.join('\n---\n') }]);
+  await all.wait(revision, 60_000);
+  return revision;
+}
+
+/** Returns `admitted` or `refused`. */
+export async function logInDevice({ devices }: ClusterNode, user: string, password: string): Promise<string> {
+  const client = { user, clientId: 'client', certificate: undefined, remote: '127.0.0.1:1' };
+  return (await devices.authenticate({ ...client, password: textToBytes(password) })).kind;
+}
+
+/** Returns the HTTP status that a console of the node gives to `name:password`. */
+export async function logInAccount(product: Product, node: ClusterNode, login: string): Promise<number> {
+  const server = product.createConsole(node, { listen: '127.0.0.1:0', accounts: true });
+  await server.start();
+  try {
+    return (await fetch(`${server.url}api/members`, { headers: { authorization: `Basic ${btoa(login)}` } })).status;
+  } finally {
+    await server.stop();
   }
 }
 

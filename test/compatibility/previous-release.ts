@@ -60,7 +60,8 @@ export function buildRelease(): string {
     run('tar', '-xf', 'release.tar');
     run('npm', 'ci', '--omit=dev', '--omit=peer', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund');
     keep('node_modules');
-    linkBuildTools(sources);
+    // It has installed only what it needs to run, so it builds with the tools of this checkout.
+    linkPackages(sources);
     run(process.execPath, '--import', './scripts/typescript.js', 'scripts/bundle.ts', 'dist');
     for (const name of ['dist', 'docs', 'examples', 'README.md', 'package.json']) keep(name);
     // The directory appears whole or not at all. If another process was faster, its directory stays.
@@ -73,9 +74,9 @@ export function buildRelease(): string {
   return folder;
 }
 
-/** The release has installed only what it needs to run. Any other package is taken from this checkout. */
-function linkBuildTools(sources: string): void {
-  const [ours, theirs] = [join(todayFolder, 'node_modules'), join(sources, 'node_modules')];
+/** Links each package of this checkout into a project that lacks it. */
+export function linkPackages(project: string): void {
+  const [ours, theirs] = [join(todayFolder, 'node_modules'), join(project, 'node_modules')];
   for (const name of globSync(['[a-z]*', '@*/*'], { cwd: ours }).filter((one) => !existsSync(join(theirs, one)))) {
     mkdirSync(dirname(join(theirs, name)), { recursive: true });
     symlinkSync(join(ours, name), join(theirs, name));

@@ -5,23 +5,8 @@
  * - `yaml part` is not a whole file, and `yaml foreign` belongs to another program. Both only have to be YAML.
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, extname, join, relative } from 'node:path';
-import { parseAllDocuments } from 'yaml';
-import { checkFile } from '../../src/cli/check-files.ts';
-import { loadExtensions } from '../../src/cli/load-extensions.ts';
-import { errorText } from '../../src/base/errors.ts';
-import { readRegistryConfig } from '../../src/state/registry/registry-config.ts';
-import { type Block, findAllBlocks, findDocuments } from './snippets.ts';
-
-/** What a file contains that an example names and its page does not show. */
-const standIns: Readonly<Record<string, string>> = {
-  '.yaml': 'name: stand-in\nfrom: /in\nto: /out\n',
-  '.json':
-    '{ "@context": "dtmi:dtdl:context;2", "@id": "dtmi:example:Device;1", "@type": "Interface", "contents": [] }',
-};
-const otherStandIn = 'a-stand-in-of-more-than-16-characters';
+import { findAllBlocks, findDocuments } from './snippets.ts';
+import { findYamlErrors } from './yaml-errors.ts';
 
 describe('the YAML in the manual', function examples() {
   this.timeout(60_000);
@@ -34,7 +19,7 @@ describe('the YAML in the manual', function examples() {
   it('is found', () => assert.ok(found.length > 50));
 
   for (const { block, blocks } of found) {
-    it(`is accepted at ${block.place}`, async () => assert.deepEqual(await findFaults(block, blocks), []));
+    it(`is accepted at ${block.place}`, async () => assert.deepEqual(await findYamlErrors(block, blocks), []));
   }
 
   it('would be rejected if it had a mistake', async () => {
@@ -47,41 +32,7 @@ describe('the YAML in the manual', function examples() {
       ['yaml part', 'a: [1'],
       ['yaml skip', 'name: a\nfrom: /a\nto: /b'],
     ] as const) {
-      assert.notDeepEqual(await findFaults({ place: '', name: undefined, info, text }, []), [], text);
+      assert.notDeepEqual(await findYamlErrors({ place: '', name: undefined, info, text }, []), [], text);
     }
   });
 });
-
-async function findFaults({ info, text }: Block, ofPage: readonly Block[]): Promise<readonly string[]> {
-  if (info === 'yaml part' || info === 'yaml foreign') {
-    return parseAllDocuments(text, { logLevel: 'silent' }).flatMap(({ errors }) => errors.map(errorText));
-  }
-  if (info !== 'yaml' && info !== 'yaml registry') return [`${info}: the marks are part, foreign and registry`];
-  const folder = mkdtempSync(join(tmpdir(), 'scalebus-docs-'));
-  try {
-    // An example may name a file in the folder above its own.
-    const file = join(folder, 'own', 'example.yaml');
-    mkdirSync(dirname(file));
-    writeFileSync(file, `${text}\n`);
-    if (info === 'yaml') return await checkWithFiles(file, ofPage);
-    return await readRegistryConfig(file, {}).then(
-      () => [],
-      (error: unknown) => [errorText(error)],
-    );
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-}
-
-/** Writes each file that the checker misses beside the example: the block of the page with that name, or else a stand-in. */
-async function checkWithFiles(file: string, ofPage: readonly Block[]): Promise<readonly string[]> {
-  const { faults } = await checkFile(file, undefined, await loadExtensions([]));
-  const folder = join(dirname(file), '../');
-  const [, absent, unread] = /there is no file (\S+)|ENOENT.*'(.+)'/.exec(faults.join('\n')) ?? [];
-  const missing = absent ?? unread;
-  if (missing === undefined || !missing.startsWith(folder) || existsSync(missing)) return faults;
-  const shown = ofPage.find(({ name }) => name === relative(dirname(file), missing));
-  mkdirSync(dirname(missing), { recursive: true });
-  writeFileSync(missing, shown?.text ?? standIns[extname(missing)] ?? otherStandIn);
-  return checkWithFiles(file, ofPage);
-}

@@ -89,7 +89,7 @@ describe('the gates', () => {
       ],
     );
     const packageTests = listFilesRun(stages, 'package');
-    assert.equal(packageTests.filter((path) => filesOfSet('package').includes(path)).length, 3);
+    assert.equal(packageTests.filter((path) => filesOfSet('package').includes(path)).length, 4);
   });
 
   it('of CI test one bridge and one external registry for a change to code that the connectors depend on', () => {
