@@ -65,7 +65,9 @@ describe(`the user docs of ${previousRelease.version}`, function documentedProgr
   after(() => stack.disposeAsync());
 
   it('have an exception only for a name that the changelog mentions', () => {
-    const [changes = ''] = readFileSync(join(todayFolder, 'CHANGELOG.md'), 'utf8').split(`\n## ${previousRelease.version}\n`);
+    const [changes = ''] = readFileSync(join(todayFolder, 'CHANGELOG.md'), 'utf8').split(
+      `\n## ${previousRelease.version}\n`,
+    );
     const unfounded = Object.entries(exceptions).filter(([place, name]) => {
       const text = [...pages.flat(), ...files].find((one) => one.place === place)?.text ?? '';
       return ![text, changes].every((one) => new RegExp(`\\b${name}\\b`).test(one));

@@ -14,32 +14,19 @@ import { writeHeldCommand, writeOutbox } from './outage-data.ts';
 import { writePlant } from './plant-data.ts';
 import { writeQueue } from './queue-data.ts';
 import { recordsFolder, type Sample, Site } from './records.ts';
-import { writeRegistryJobs } from './registry-job-data.ts';
-import { writePlainSecrets } from './secret-data.ts';
 import { writeSources } from './source-data.ts';
 import { writeSpellings } from './spelling-data.ts';
-import { writeSummaries } from './summary-data.ts';
 
-// An older release is given by its commit and the directory of its build.
-const [commit = previousRelease.commit, built] = process.argv.slice(2);
-const rank = ['23bcc59', '98126cf8', '66c365bb', '5702b6459', 'c1eec0d97'].indexOf(commit);
-const plant = (site: Site) => writePlant(site, rank);
-const writers: Readonly<Record<string, (site: Site) => Promise<unknown>>> =
-  [
-    { queue: writeQueue, sources: writeSources, secrets: writePlainSecrets, spellings: writeSpellings, plant },
-    { summaries: writeSummaries, plant },
-    { 'registry-jobs': writeRegistryJobs, plant },
-    { markers: writeMarkers, plant },
-    {
-      queue: writeQueue,
-      sources: writeSources,
-      markers: writeMarkers,
-      outbox: writeOutbox,
-      'held-command': writeHeldCommand,
-      spellings: writeSpellings,
-      plant,
-    },
-  ][rank] ?? {};
+/** The writer of each sample. What it returns is given to the sample's check. */
+const writers: Readonly<Record<string, (site: Site) => Promise<unknown>>> = {
+  queue: writeQueue,
+  sources: writeSources,
+  markers: writeMarkers,
+  outbox: writeOutbox,
+  'held-command': writeHeldCommand,
+  spellings: writeSpellings,
+  plant: writePlant,
+};
 
 // Commits and the audit log name their author and the machine.
 const user = { ...os.userInfo(), username: 'anna' };
@@ -47,7 +34,7 @@ mock.method(os, 'userInfo', () => user);
 mock.method(os, 'hostname', () => 'plant');
 syncBuiltinESMExports();
 
-const release = await loadRelease(built);
+const release = await loadRelease();
 const cwd = mkdtempSync(join(os.tmpdir(), 'scalebus-record-'));
 const samples: Record<string, Sample> = {};
 for (const [name, write] of Object.entries(writers)) {
@@ -66,7 +53,7 @@ const params = {
   [constants.ZSTD_c_enableLongDistanceMatching]: 1,
   [constants.ZSTD_c_windowLog]: 27,
 };
-const record = join(recordsFolder, commit);
+const record = join(recordsFolder, previousRelease.commit);
 mkdirSync(record, { recursive: true });
 writeFileSync(join(record, 'data.tar.zst'), zstdCompressSync(archive, { params }));
 writeFileSync(join(record, 'samples.json'), `${JSON.stringify(samples, undefined, 1)}\n`);

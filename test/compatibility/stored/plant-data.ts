@@ -35,7 +35,7 @@ const order = { text: 'größe', bytes: Uint8Array.of(1, 2), list: [1.5, null] }
 /** Enough keys for each node to own some. */
 const orderKeys = ['1', '2', '3', '4', '5', '6', '7', '8'];
 /** The registry stores the addresses of its voters. No other test draws this port or the next two. */
-const firstVoterPort = 19_700;
+const voterPort = 19_700;
 
 /** What a release itself has said about its plant. A part is missing if the release lacked its features. */
 export interface WrittenPlant extends Awaited<ReturnType<typeof writeBasics>> {
@@ -59,7 +59,7 @@ export interface OpenedPlant {
 /** Sets the variable of the placeholder, so that a reader which resolves the stored text would change the key. */
 export function setPlaceholder(): Disposable {
   process.env['ADMIN_PASSWORD'] = variable;
-  return { [Symbol.dispose]: () => void delete process.env['ADMIN_PASSWORD'] };
+  return { [Symbol.dispose]: () => void Reflect.deleteProperty(process.env, 'ADMIN_PASSWORD') };
 }
 
 /** Declares the tests that find all data of a release. They change it, so each plant serves them once. */
@@ -229,24 +229,22 @@ function itHasClients(written: WrittenPlant, open: () => OpenedPlant): void {
   });
 }
 
-/** Fills a plant with a release, makes a backup, and stops it. `rank` counts the releases from 23bcc59. */
-export async function writePlant(site: Site, rank: number): Promise<WrittenPlant> {
+/** Fills a plant with a release, makes a backup, and stops it. */
+export async function writePlant(site: Site): Promise<WrittenPlant> {
   const { product: old, folder } = site;
   using chat = await startChatServer();
-  const voterPort = rank > 0 ? firstVoterPort : undefined;
   const plant = new Plant(old, old, join(folder, 'stopped'), voterPort);
   try {
     await plant.start();
     const { a, b } = plant;
-    const key = rank > 0 ? `$${literalKey}` : literalKey;
-    const text = `{ kind: config, name: limits, value: 1 }\n---\nkind: account\nname: admin\nkey: ${key}\nmanage: ['*']`;
+    const text = `{ kind: config, name: limits, value: 1 }\n---\nkind: account\nname: admin\nkey: $${literalKey}\nmanage: ['*']`;
     await a.resources.apply([{ file: 'first.yaml', text }]);
     const basics = await writeBasics(plant, old);
-    const fleet = rank > 0 ? await writeFleet(plant) : undefined;
-    const runs = rank > 2 ? await writeJobStream(b) : undefined;
-    const undo = rank > 2 ? await writeDiscardedData(b) : undefined;
-    const services = rank > 1 ? await writeServices(plant, old, chat) : undefined;
-    const revision = services?.revision ?? fleet?.revision ?? 2;
+    const fleet = await writeFleet(plant);
+    const runs = await writeJobStream(b);
+    const undo = await writeDiscardedData(b);
+    const services = await writeServices(plant, old, chat);
+    const { revision } = services;
     const described = { resources: await describeResources(a), streams: await describeStreams(a) };
     await site.run('backup', join(folder, 'backup'), '--node', a.address);
     cpSync(join(folder, 'stopped/hall1'), join(folder, 'backup/hall1'), { recursive: true });

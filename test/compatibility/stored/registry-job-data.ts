@@ -1,7 +1,5 @@
-/** Runs in every state, from a release that has kept them in the registry. Today moves them to a stream. */
+/** Runs that 66c365bb has kept in the registry, each with its state as id and input. Its backup has the claim of the one that was running. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { join } from 'node:path';
 import type { ClusterNode, JobRun } from '../../../src/index.ts';
 import { eventually } from '../../integration/process-fixture.ts';
 import { assertAsRecorded } from '../differences.ts';
@@ -15,27 +13,6 @@ const readResting = ({ jobs }: ClusterNode) =>
 interface WrittenJobs {
   readonly statuses: unknown;
   readonly lastToken: number;
-}
-
-/** The backup has the claim of a run in progress. */
-export async function writeRegistryJobs(site: Site): Promise<WrittenJobs> {
-  const node = await site.start('a', { registry: true, drainMs: 500 });
-  const began: JobRun[] = [];
-  await node.jobs.define('mail', everySecond, async (run) => {
-    began.push(run);
-    if (run.id === 'failed') throw new Error('no paper');
-    if (run.id === 'running') await once(run.signal, 'abort');
-    return run.input;
-  });
-  await eventually('the schedule runs', () => began.some(isScheduled));
-  for (const id of ['done', 'failed', 'running']) await node.jobs.start('mail', { id, input: id });
-  await node.jobs.start('mail', { id: 'delayed', input: 'delayed', delay: '1h' });
-  await node.jobs.start('fax', { id: 'waiting', input: 'waiting' });
-  for (const id of ['done', 'failed']) await node.jobs.wait('mail', id);
-  await eventually('the long run has begun', () => began.some(({ id }) => id === 'running'));
-  const lastToken = Math.max(...began.map(({ token }) => token));
-  await site.run('backup', join(site.folder, 'backup'), '--node', node.address);
-  return { statuses: await readResting(node), lastToken };
 }
 
 /** No run is lost, no finished one is repeated, and tokens and the schedule go on. */

@@ -1,18 +1,12 @@
-/** The secrets of a device and an account, which a node without a data key has stored as plain text. */
+/** The secrets of a device and an account, which 23bcc59 has stored as plain text. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../integration/process-fixture.ts';
-import { applyDocuments, dataKey, logInAccount, logInDevice } from '../plant.ts';
+import { dataKey, logInAccount, logInDevice } from '../plant.ts';
 import type { Site } from './records.ts';
 
 const [password, key] = ['PLANTED password', 'PLANTED key of an account'];
-
-export async function writePlainSecrets(site: Site): Promise<void> {
-  const node = await site.start('a', { registry: true });
-  await node.devices.put('boiler/b1', { secrets: { password } });
-  await applyDocuments(node, [`{ kind: account, name: anna, key: ${key}, manage: ['*'] }`]);
-}
 
 /** The node gets a data key. The secrets go on working, and no file shows them any more. */
 export async function checkPlainSecrets(site: Site): Promise<void> {

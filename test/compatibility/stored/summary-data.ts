@@ -15,14 +15,7 @@ const series = [5, 25, 30, 60].flatMap((minutes) =>
 );
 const hourly = { device: 'm/a', stepMs: hourMs };
 
-/** Returns the start of the day that has the readings. */
-export async function writeSummaries(site: Site): Promise<number> {
-  const startMs = (Math.floor(Date.now() / dayMs) - 10) * dayMs;
-  await write(await site.start('meters', { history: true }), startMs, series);
-  await write(await site.start('late', { history: true }), startMs, [{ ...hourly, values: [1, 2, 4] }]);
-  return startMs;
-}
-
+/** The record has `series` in the directory `meters`, and the hourly values 1, 2 and 4 in `late`. All are of the day that begins at `startMs`. */
 export async function checkSummaries(site: Site, startMs: number): Promise<void> {
   const range = { from: startMs, to: startMs + dayMs };
   const query = async ({ history }: ClusterNode, name: 'increase' | 'sum'): Promise<Record<string, number>> => {
