@@ -304,7 +304,7 @@ function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<s
 
 /**
  * Escapes an untrusted name, such as a device id or a user's input, for use as a topic segment. Characters that have a
- * meaning in topics become `%XX`, so different names always give different segments. `segmentToText` is the inverse.
+ * meaning in topics become `%XX`, so different names always give different segments.
  */
 export function topicSegment(name: string): string {
   assertString('a name for a segment', name);

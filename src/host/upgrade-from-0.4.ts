@@ -1,7 +1,8 @@
 /**
  * What this release does only for nodes, edges and commands of 0.4.0, so that a cluster upgrades node by node. 0.4.0
  * refuses work or degrades if a peer lacks one of these announcements, and it sends a few things in a form of its own.
- * The next release deletes this file, and the compiler then finds each use.
+ * The next release deletes this file, and the compiler then finds each use. It will not find the order of
+ * registration in `serveHolder` of the devices, which is free from then on.
  */
 
 /** Tags of service instances, by service. */

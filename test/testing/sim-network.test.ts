@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { DatagramSocket } from '../../src/io/transport/datagrams.ts';
 import { checkConnections } from './conformance/connections.ts';
 import { checkDatagrams } from './conformance/datagrams.ts';
-import { simulatedWaiter } from '../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from './simulated-waiter.ts';
 import type { EdgeFaults } from '../../src/testing/sim-network-faults.ts';
 import { SimNetwork } from '../../src/testing/sim-network.ts';
 import { Simulator } from '../../src/testing/simulator.ts';

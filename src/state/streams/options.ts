@@ -36,8 +36,8 @@ export const sourceFields = fields({
    * @defaultValue this cluster
    */
   edge: text({ pattern: /^(?:\*|\w[\w.-]{0,99})$/, expected: `${streamName.expected}, or *` }),
-  /** Only events on these patterns. @defaultValue all */
   // Stored resources may have `null` here.
+  /** Only events on these patterns. @defaultValue all */
   topics: having(patterns, { takesNull: true }),
 });
 

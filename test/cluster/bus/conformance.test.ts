@@ -1,7 +1,7 @@
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { checkBus } from './conformance/bus.ts';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../testing/simulated-waiter.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 import { TestCluster } from './three-nodes.ts';
 

@@ -1,6 +1,6 @@
 import { addressToText } from '../../../src/base/address.ts';
 import { checkLinks } from '../../testing/conformance/links.ts';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../testing/simulated-waiter.ts';
 import { MemoryLinks } from '../../testing/memory-links.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 import { introduce, LinkWorld } from './link-world.ts';

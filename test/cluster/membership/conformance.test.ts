@@ -3,7 +3,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { StaticMembership } from '../../../src/cluster/membership/static-membership.ts';
 import { SwimMembership } from '../../../src/cluster/membership/swim-membership.ts';
 import { checkMembership } from '../../testing/conformance/membership.ts';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../testing/simulated-waiter.ts';
 import { SimNetwork } from '../../../src/testing/sim-network.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 

@@ -1,6 +1,6 @@
 import { checkRpc } from '../../testing/conformance/rpc.ts';
 import type { RpcFixture } from '../../testing/conformance/rpc-fixture.ts';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../testing/simulated-waiter.ts';
 import { MemoryRpc } from '../../testing/scenarios/rpc/memory-rpc.ts';
 import { SimNetwork } from '../../../src/testing/sim-network.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';

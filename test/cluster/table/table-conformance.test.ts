@@ -1,6 +1,6 @@
 import { SharedTables } from '../../../src/cluster/table/shared-tables.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../testing/simulated-waiter.ts';
 import { checkTables, type TablesFixture } from './tables-conformance.ts';
 import { MemoryLinks, type MemoryNode } from '../../testing/memory-links.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.ts';
 import { checkConnections } from '../../testing/conformance/connections.ts';
 import { checkDatagrams } from '../../testing/conformance/datagrams.ts';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../testing/simulated-waiter.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
 const mocha = { describe, it };

@@ -1,7 +1,7 @@
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { checkPlacement, type PlacementFixture } from '../../testing/conformance/placement.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
-import { simulatedWaiter } from '../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../testing/simulated-waiter.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 import { SinglePlacement } from '../../testing/single-placement.ts';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';

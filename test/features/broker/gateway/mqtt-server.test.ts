@@ -11,7 +11,7 @@ import type {
   TransportMessage,
 } from '../../../../src/features/devices/api/device.ts';
 import { type DeviceSide, checkNetworkComponent } from '../../../../src/testing/conformance/network-component.ts';
-import { simulatedWaiter } from '../../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../../testing/simulated-waiter.ts';
 import { connectPacket, deferred, MqttFixture, type RawClient } from './mqtt-fixture.ts';
 
 describe('an MQTT listener', () => {

@@ -1,7 +1,7 @@
 import type { DeviceClient } from '../../../../src/features/devices/api/device.ts';
 import type { SessionRequest } from '../../../../src/features/devices/api/session-owner.ts';
 import { checkSessionOwner } from '../../../testing/conformance/session-owner.ts';
-import { simulatedWaiter } from '../../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../../testing/simulated-waiter.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 import { RecordingOwner } from './mqtt-fixture.ts';
 

@@ -3,7 +3,7 @@ import { ComponentContext } from '../../../../../src/features/devices/network/cl
 import { createComponent } from '../../../../../src/features/devices/listeners/create-component.ts';
 import { defaultLimits, planListener } from '../../../../../src/features/devices/listeners/listener-plan.ts';
 import { checkNetworkComponent } from '../../../../../src/testing/conformance/network-component.ts';
-import { simulatedWaiter } from '../../../../../src/testing/conformance/suite.ts';
+import { simulatedWaiter } from '../../../../testing/simulated-waiter.ts';
 import { Site } from './site.ts';
 import { connect, hasConnections, speeches } from './speeches.ts';
 
