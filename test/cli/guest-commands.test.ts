@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { packageVersion } from '../../src/base/version.ts';
 import { textToValue } from '../../src/host/commands/text-to-value.ts';
 import { readPairs } from '../../src/host/commands/read-pairs.ts';
 import { makeCommandLine, makeEvent } from './cli-fixture.ts';
@@ -10,11 +11,11 @@ describe('guest commands', () => {
     assert.deepEqual(terminal.lines.splice(0), [
       'name  address         status   version',
       'n1    127.0.0.1:7700  alive    unknown (this node)',
-      'n2    127.0.0.1:7701  suspect  0.1.0',
+      `n2    127.0.0.1:7701  suspect  ${packageVersion}`,
     ]);
     assert.equal(await run('members', '--json'), 0);
     assert.deepEqual(terminal.json, [
-      { name: 'n2', epoch: 2, address: '127.0.0.1:7701', status: 'suspect', self: false, version: '0.1.0' },
+      { name: 'n2', epoch: 2, address: '127.0.0.1:7701', status: 'suspect', self: false, version: packageVersion },
       { name: 'n1', epoch: 1, address: '127.0.0.1:7700', status: 'alive', self: true },
     ]);
   });
