@@ -162,7 +162,7 @@ describe('nodes with replication', () => {
       const operations = cluster.node('a').rpc.client(operationsContract);
       const read = (node: string) => cluster.settle(operations.condition(undefined, { node }));
       const [healthy, full] = [await read('a'), await read('c')];
-      assert.deepEqual([healthy.voters?.length, healthy.votersOnFullDisk], [3, undefined]);
+      assert.deepEqual([healthy.voters.length, healthy.votersOnFullDisk], [3, undefined]);
       assert.deepEqual([full.voters, full.votersOnFullDisk], [[], healthy.voters]);
     });
   }

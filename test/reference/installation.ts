@@ -88,7 +88,6 @@ export class Installation {
       'devices: [json, tasmota]',
       `httpCert: ${cert}`,
       `httpKey: ${key}`,
-      'refuseOldHandshake: true',
       // A node on loopback would choose the short timeouts of `local`.
       'profile: lan',
       `load: [${join(import.meta.dirname, 'back-end.js')}]`,

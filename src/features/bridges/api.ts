@@ -7,7 +7,7 @@
 import type { BridgeEnd } from './api/bridge.ts';
 import type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.ts';
 
-export type { BridgeCounters, BridgeDropReason, BridgeServerInfo } from './api/bridge-results.ts';
+export type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.ts';
 
 /**
  * Bridges carry events to external systems and back. Methods that take a name reject with `not-found` if there is no

@@ -27,7 +27,9 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   const bridge: ResourceKind = {
     // Bridges start before the rules that send to them.
     stage: 'storage',
-    check: async (document) => void (await read(document)),
+    check: async (document) => {
+      await read(document);
+    },
     test: async (document) => (await load()).test(await read(document)),
     // Reports whether a new version lowers the retention of the queue, and so may delete queued messages.
     findLoss: ({ before, after }) => {

@@ -17,7 +17,12 @@ import { withoutUndefined } from '../../base/option-checks.ts';
 import { follow, nodesOf } from '../../host/operations/call-nodes.ts';
 import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.ts';
 import { duration, fields, having } from '../../config/kinds.ts';
-import { defineCommand, defineGroup, type CommandCallOptions, type CommandRuntime } from '../../host/commands/command.ts';
+import {
+  defineCommand,
+  defineGroup,
+  type CommandCallOptions,
+  type CommandRuntime,
+} from '../../host/commands/command.ts';
 import {
   anyText,
   flag,

@@ -1,4 +1,3 @@
-import type { Given } from '../../config/field.ts';
 import { code, count, fields, secret } from '../../config/kinds.ts';
 import type { DeviceProtocol } from '../../features/devices/api/device.ts';
 import type { RuleFunctions, RuleSteps } from '../../features/rules/api.ts';
@@ -29,6 +28,3 @@ export const resourceFields = fields(
   },
   { defaultValue: {} },
 );
-
-/** The code, extensions and limits that apply to resource documents on this node. */
-export interface ResourceOptions extends Given<typeof resourceFields> {}

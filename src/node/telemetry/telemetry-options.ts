@@ -1,4 +1,3 @@
-import type { Given } from '../../config/field.ts';
 import { boolean, fields } from '../../config/kinds.ts';
 
 /** The option `telemetry` of a node. */
@@ -17,6 +16,3 @@ export const telemetryFields = fields(
   },
   { defaultValue: {} },
 );
-
-/** Where the spans and log lines of a node go. */
-export interface TelemetryOptions extends Given<typeof telemetryFields> {}

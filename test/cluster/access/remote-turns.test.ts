@@ -171,7 +171,7 @@ describe('the load that a client of a tenant puts on the rules of another node',
     assert.ok(refusedCount >= 20 * ruleCount && errors.size <= 2, `${errors.size} errors for ${refusedCount} refusals`);
   });
 
-  it('fails a refused call from an earlier release, which treats any response as a success @slow', async () => {
+  it('fails a refused call whose sender does not ask for errors as text @slow', async () => {
     await start({ copies: 3 });
     const { clusterParts } = hostOf(site.plant.node('c'));
     const event = { topic: '/$tenant/acme/mqtt/in', value: 1, headers: {}, source: 'c', id: 'one' };

@@ -49,7 +49,7 @@ describe('the reports of nodes', function suite() {
     assert.deepEqual([has('boiler/b1'), has('pump/p9')], [true, false]);
   });
 
-  it('apply only to the device in their topic, because the console of an older node does not block them', async () => {
+  it('apply only to the device in their topic', async () => {
     const has = await labelDevices();
     const watched = site.node.devices.watch()[Symbol.asyncIterator]();
     await site.plant.settle(watched.next());

@@ -279,7 +279,7 @@ describe('the administrators of tenants', () => {
     assert.equal((await site.apply(acme, JSON.parse(shown).rows[0].text)).status, 200);
   });
 
-  it('store their documents so that an older node cannot run them', async () => {
+  it('store their documents behind a stub', async () => {
     const { drafts } = await readSources(
       [{ file: 'f', text: '{ kind: rule, name: x, from: /**, to: /a }', tenant: 'acme' }],
       String,

@@ -39,7 +39,7 @@ export function listBacklogs(
 ): readonly Backlog[] {
   const lags = mergeLags(lagsOfNodes);
   const bridgeRows = bridges.map(({ name, state, ready, counters }): Backlog => {
-    const stateIfConnected = ready === false ? 'not ready' : undefined;
+    const stateIfConnected = ready ? undefined : 'not ready';
     const waiting = counters.waiting + counters.inFlight;
     const row = { kind: 'Bridge', name, waiting, state: state === 'connected' ? stateIfConnected : state } as const;
     // While a bridge is stuck, device reports for it can wait in a separate stream instead of its queue. The bridge's

@@ -98,7 +98,7 @@ async function survivesRefusal(run: ContractRun): Promise<void> {
       assert.deepEqual([delivered, countDropped(info)], [keyCount, 0]);
       // The halves of one attempt count as repeated too, so the first attempt gives the measure for the later ones.
       if (info.trouble !== undefined) repeatedMin = Math.min(repeatedMin, 2 * repeated + 3 * 42);
-      return repeated >= repeatedMin && server.refusal.test(info.trouble ?? '') && info.ready === false;
+      return repeated >= repeatedMin && server.refusal.test(info.trouble ?? '') && !info.ready;
     });
     await run.send(keyCount);
   } finally {
@@ -173,7 +173,7 @@ class ContractRun {
     const { fields } = this.server;
     await this.rig.start({ ...fields, ...more, forwards: [{ ...this.server.forward('first'), from: '/out/**' }] });
     await this.send(keyCount);
-    await this.until(({ counters, ready }) => counters.delivered === keyCount && ready === true);
+    await this.until(({ counters, ready }) => counters.delivered === keyCount && ready);
   }
 
   async send(count: number): Promise<void> {
@@ -203,7 +203,7 @@ class ContractRun {
 
   async expectSettled(dropped = 0): Promise<void> {
     const { length } = this.sent;
-    await this.until(({ counters, ready }) => counters.waiting + counters.inFlight === 0 && ready === true);
+    await this.until(({ counters, ready }) => counters.waiting + counters.inFlight === 0 && ready);
     const info = await this.rig.node.bridges.info('test');
     assert.deepEqual(
       [info.counters.taken, info.counters.delivered, countDropped(info)],
