@@ -35,16 +35,8 @@ const sampleRegistry = { test: 'test/servers/registry-stores.test.ts', suite: 't
 /** The faults that also meet a cluster in which each workload asks for its own copies. */
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
 
-/**
- * These files run alone. The first would starve the gates beside it. The next two run a whole cluster in one process, and that loses the
- * leader of its registry if it gets only a part of a core. The last keeps all cores busy.
- */
-const exclusiveTests = new Set([
-  'test/bench/overload.test.ts',
-  'test/compatibility/stored-plants.slow.test.ts',
-  'test/compatibility/upgrade-under-load.slow.test.ts',
-  'test/integration/jobs/kills.test.ts',
-]);
+/** These files run alone. The first would starve the gates beside it, and the second keeps all cores busy. */
+const exclusiveTests = new Set(['test/bench/overload.test.ts', 'test/integration/jobs/kills.test.ts']);
 
 /** Seeds of each scenario, and how many processes share the scenarios. */
 const search = { seeds: 200, parts: 7 };
