@@ -45,8 +45,7 @@ export async function createNodeSettingTable(): Promise<string> {
   const names = new Map(listRows(declared.configFields, '').map(({ name, field }) => [field, name]));
   const shape: Shape = { ...declared.flagFields.shape, ...declared.configFields.shape };
   const optionsPage = readFileSync('docs/reference/options.md', 'utf8');
-  const settings = findSettings(shape).filter(({ field }) => field.traits.isOld !== true);
-  const rows = settings.map(({ path, field }) => {
+  const rows = findSettings(shape).map(({ path, field }) => {
     const { flag, variable, key, about } = field.traits;
     const [first = ''] = path;
     const inFile =

@@ -123,11 +123,10 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
     ({ traits }) => /--([\w-]+)/.exec(traits.flag ?? '')?.[1],
   );
   for (const [field, heading = 'Options:'] of sorted) {
-    const { flag, about = '', isOld } = field.traits;
+    const { flag, about = '' } = field.traits;
     if (flag === undefined) continue;
     command.optionsGroup(heading);
-    if (isOld === true) command.addOption(command.createOption(flag).hideHelp());
-    else if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, collectRepeated);
+    if (isRepeated(field)) command.option(flag, `${about}; can be repeated`, collectRepeated);
     else command.option(flag, about);
   }
   command.optionsGroup('Options:');

@@ -22,7 +22,7 @@ export const nodeFlagSections: Sections = {
   'MQTT, devices and rules:': 'mqtt mqtt-passwords mqtt-acl devices product rule files files-url files-max',
   'Console and HTTP API:':
     'http http-accounts http-user http-cert http-key http-origin http-cors-origin http-trusted-proxy',
-  'Security:': 'key data-key-file tls-cert tls-key tls-ca tls-crl rsocket-accounts insecure',
+  'Security:': 'key data-key-file tls-cert tls-key tls-ca tls-crl rsocket-accounts refuse-old-handshake insecure',
   'Edge and hub:': 'edge hub hub-account hub-key account',
   'Logs and traces:': 'log-level log-format trace',
   'Recovery:': 'isolated registry-accept-damage',

@@ -199,9 +199,9 @@ export const memberFields = fields({
   acceptedKeys: list(keyField, { max: 2, expected: 'a list of at most 2 keys' }),
   /** Has no effect: the dialing side always proves its key first. */
   refuseOldHandshake: boolean({
-    isOld: true,
     flag: '--refuse-old-handshake',
     variable: 'SCALEBUS_REFUSE_OLD_HANDSHAKE',
+    about: 'has no effect: the dialing side always proves its key first',
   }),
   /**
    * Allows a node without a key to listen beyond loopback. Everybody who reaches the port can then join. For closed
