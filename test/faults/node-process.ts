@@ -9,7 +9,7 @@ import type { Arrival, NodeOrder } from './node-program.ts';
 
 const processMs = 60_000;
 /** Tests have flags that save processor time, and the bench has none. */
-const engineFlags = process.execArgv.filter((flag) => /^--(?!import)/.test(flag));
+const engineFlags = process.execArgv.filter((flag) => /^--(?!conditions)/.test(flag));
 
 /** What a node is given for all its starts. */
 export interface NodeSetup {

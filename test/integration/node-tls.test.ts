@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { call, type ClusterNode, connectGuest, createNode, defineService, type Logger } from 'scalebus';
+import { call, type ClusterNode, connectGuest, createNode, defineService, type Logger } from '../../src/index.ts';
 import { must } from '../../src/base/assert.ts';
 import { findAddress } from '../../src/base/address.ts';
 import { healthOf } from '../../src/host/node-health.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.ts';
 import { SeededRandom } from '../../src/base/random.ts';
 import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.ts';
-import { RegistryLoad } from '../../src/testing/scenarios/registry/registry-load.ts';
+import { RegistryLoad } from '../../src/testing/conformance/registry-load.ts';
 import { KeptTerminal } from '../cli/cli-fixture.ts';
 import { joinTimeoutMs } from '../patient-join.ts';
 import { eventually, Programs } from './process-fixture.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ClusterNode, createNode } from '../../src/index.ts';
 import { drawVoterPort } from '../compatibility/plant.ts';
-import { drawLabel, eventually, type Program, Programs, sourceFlags } from '../integration/process-fixture.ts';
+import { drawLabel, eventually, type Program, Programs } from '../integration/process-fixture.ts';
 import { joinTimeoutMs } from '../patient-join.ts';
 
 type Send = (id: string) => Promise<unknown>;
@@ -53,7 +53,7 @@ describe('a rolling restart of three processes under load', function () {
     };
     const program = programs.runFile(
       name,
-      [...sourceFlags, '--import', './scripts/tests/nest-decorators.ts', 'test/node/deployed-program.ts'],
+      ['--import', './scripts/tests/nest-decorators.ts', 'test/node/deployed-program.ts'],
       env,
     );
     await program.until(/ready/, 0, 60_000);

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { call, type ClusterNode, createNode, defineObject, defineService } from 'scalebus';
+import { call, type ClusterNode, createNode, defineObject, defineService } from '../../src/index.ts';
 import { joinTimeoutMs } from '../patient-join.ts';
 
 const { NAME: name = '', PORT, VOTERS = '', LABEL: label = '', FOLDER: folder = '', FRAMEWORK } = process.env;

@@ -49,6 +49,8 @@ describe('the stack of a handler that throws', () => {
   let node: ClusterNode;
   let terminal: KeptTerminal;
   const count = (text: string): number => terminal.notes.join('\n').split(text).length - 1;
+  /** V8 adds the name of the property by which a function was called, as in `parseOrder [as fail]`. */
+  const countFrames = (name: string): number => count(`${name} (`) + count(`${name} [as `);
   const order = (input = 1): Promise<unknown> => cluster.settle(node.rpc.client(shop).order(input).catch(String));
   const pass = (ms: number): Promise<unknown> => cluster.simulator.runUntil(() => false, ms);
 
@@ -98,7 +100,7 @@ describe('the stack of a handler that throws', () => {
       serve(parseOrder);
       await cluster.settle(Promise.allSettled([cause()]));
       await pass(10_000);
-      assert.equal(count('parseOrder ('), 1, terminal.notes.join('\n'));
+      assert.equal(countFrames('parseOrder'), 1, terminal.notes.join('\n'));
     });
   }
 
@@ -108,7 +110,7 @@ describe('the stack of a handler that throws', () => {
     await cluster.settle(orders.append(1));
     orders.consumer('billing', { retry: { attempts: 2 } }).handle(parseOrder);
     await pass(10_000);
-    assert.equal(count('parseOrder ('), 1);
+    assert.equal(countFrames('parseOrder'), 1);
     assert.equal(count('the event comes again'), 0);
     assert.match(terminal.notes.at(-1) ?? '', /went to the dead-letter stream.*consumer=billing.*attempts=2/);
   });
@@ -121,11 +123,11 @@ describe('the stack of a handler that throws', () => {
       node.bus.publish('/e', input);
       await order(input);
     }
-    assert.deepEqual([count('parseOrder ('), count('otherBug (')], [2, 2]);
+    assert.deepEqual([countFrames('parseOrder'), countFrames('otherBug')], [2, 2]);
     assert.deepEqual([count('\n    at forged'), count('\u001B')], [0, 0]);
     await pass(61_000);
     await order();
-    assert.equal(count('parseOrder ('), 3);
+    assert.equal(countFrames('parseOrder'), 3);
   });
 
   it('is the same stack, whichever part of the event loop has run the handler', async () => {
@@ -210,7 +212,7 @@ describe('the stack of a handler that throws', () => {
     const listeners = new UserListeners<number>(node.parts.logger, 'members');
     listeners.add(otherBug);
     for (const event of [1, 2]) listeners.notify(event);
-    assert.equal(count('otherBug ('), 1);
+    assert.equal(countFrames('otherBug'), 1);
   });
 
   it('is logged for a device protocol, but not for a frame that it refuses', async () => {
@@ -229,7 +231,7 @@ describe('the stack of a handler that throws', () => {
         assert.ok('fault' in guarded.decode({ topic: '', payload: new Uint8Array(size), qos: 0, headers: {} }, client));
       }
     }
-    assert.deepEqual([count('otherBug ('), count('wrong checksum')], [2, 0]);
+    assert.deepEqual([countFrames('otherBug'), count('wrong checksum')], [2, 0]);
   });
 
   it('is logged for a schema error in an event handler, which has no caller to respond to', async () => {
@@ -257,7 +259,7 @@ describe('the stack of a handler that throws', () => {
     bus.subscribe('/e', otherBug);
     for (let index = 0; index < 9; index += 1) bus.publish('/e', index);
     bus.stop();
-    assert.equal(count('otherBug ('), 1);
+    assert.equal(countFrames('otherBug'), 1);
   });
 
   it('is not logged for an error that is the intended response', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { arch, hostname, platform } from 'node:os';
-import { call, createNode, defineService, packageVersion } from 'scalebus';
+import { call, createNode, defineService, packageVersion } from '../../src/index.ts';
 
 const camera = defineService('camera', { version: '1.0.0', methods: { look: call<void, string>() } });
 

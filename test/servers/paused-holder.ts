@@ -1,6 +1,6 @@
 /** Holds a lock and an ephemeral key, and stops its own process. After SIGCONT it reports what is left. */
 import { filter, firstValueFrom } from 'rxjs';
-import type * as scalebus from 'scalebus';
+import type * as scalebus from '../../src/index.ts';
 import { readField } from '../../src/base/errors.ts';
 import { retryUntilAborted } from '../../src/state/registry/client/retry-until-aborted.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createNode, readRegistryConfig } from 'scalebus';
+import { createNode, readRegistryConfig } from '../../src/index.ts';
 import { quickJava } from '../../bench/harness/java-flags.ts';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.ts';
 import { readNamedBlock } from '../docs/snippets.ts';

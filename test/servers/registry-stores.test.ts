@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { filter, firstValueFrom, lastValueFrom, take, toArray } from 'rxjs';
-import { type ClusterNode, createNode, defineObject, type Registry, type RegistryOptions } from 'scalebus';
-import { checkRegistry } from 'scalebus/testing';
+import { type ClusterNode, createNode, defineObject, type Registry, type RegistryOptions } from '../../src/index.ts';
+import { checkRegistry } from '../../src/testing/index.ts';
 import { stringify } from 'yaml';
 import { quickJava } from '../../bench/harness/java-flags.ts';
 import {

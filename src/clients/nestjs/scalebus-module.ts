@@ -8,7 +8,7 @@ import {
 } from '@nestjs/core';
 import type { ServiceContract } from '../../cluster/rpc/contract.ts';
 import type { ClientOptions } from '../../cluster/rpc/rpc-manager.ts';
-import { optionError } from '../../base/option-checks.ts';
+import { ClusterError } from '../../base/errors.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
 import { createNode } from '../../node/create-node.ts';
 import type { NodeOptions } from '../../node/options/node-options.ts';
@@ -73,11 +73,8 @@ export class ScalebusModule {
   }: ScalebusAsyncOptions): DynamicModule {
     const given: unknown = enhancers;
     if (given !== undefined && given !== true) {
-      throw optionError(
-        'enhancers',
-        "give true or omit it; let an enhancer for HTTP pass when getType() is 'rpc'",
-        given,
-      );
+      const text = "option enhancers: give true or omit it; let an enhancer for HTTP pass when getType() is 'rpc'";
+      throw new ClusterError('invalid-options', text);
     }
     return {
       module: this,

@@ -6,7 +6,7 @@ import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.ts';
 import type { Registry, RegistryEvent } from '../../state/registry/api.ts';
 import { type RegistryFixture, RegistryTest } from './registry-fixture.ts';
-import { RegistryLoad } from '../scenarios/registry/registry-load.ts';
+import { RegistryLoad } from './registry-load.ts';
 import { describeCases, type TestRunner } from './suite.ts';
 
 type Cases = Readonly<Record<string, (test: RegistryTest, a: Registry) => Promise<void>>>;

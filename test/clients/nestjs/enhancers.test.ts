@@ -22,9 +22,15 @@ import {
 } from '@nestjs/common';
 import { APP_GUARD, NestFactory, Reflector } from '@nestjs/core';
 import { map, type Observable, of, throwError } from 'rxjs';
-import { type BusEvent, call, type CallContext, defineService, stream } from 'scalebus';
-import { Respond, ScalebusModule, type ScalebusModuleOptions, Serve, Subscribe } from 'scalebus/nestjs';
-import { SimCluster } from 'scalebus/testing';
+import { type BusEvent, call, type CallContext, defineService, stream } from '../../../src/index.ts';
+import {
+  Respond,
+  ScalebusModule,
+  type ScalebusModuleOptions,
+  Serve,
+  Subscribe,
+} from '../../../src/clients/nestjs/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 
 const text = call<string, string>();

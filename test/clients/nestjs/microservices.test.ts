@@ -4,10 +4,14 @@ import { Controller, type INestMicroservice, ParseIntPipe } from '@nestjs/common
 import { NestFactory } from '@nestjs/core';
 import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
 import { finalize, lastValueFrom, NEVER, type Observable, range, toArray } from 'rxjs';
-import type { BusEvent, CallContext, ClusterNode } from 'scalebus';
-import { nodeToken, ScalebusModule } from 'scalebus/nestjs';
-import { ScalebusClient, ScalebusServer, type ScalebusServerOptions } from 'scalebus/nestjs/microservices';
-import { SimCluster } from 'scalebus/testing';
+import type { BusEvent, CallContext, ClusterNode } from '../../../src/index.ts';
+import { nodeToken, ScalebusModule } from '../../../src/clients/nestjs/index.ts';
+import {
+  ScalebusClient,
+  ScalebusServer,
+  type ScalebusServerOptions,
+} from '../../../src/clients/nestjs/microservices.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 
 @Controller()
 class Orders {

@@ -11,9 +11,17 @@ import {
   defineEvent,
   defineObject,
   defineService,
-} from 'scalebus';
-import { clientToken, InjectClient, InjectNode, Respond, ScalebusModule, Serve, Subscribe } from 'scalebus/nestjs';
-import { SimCluster } from 'scalebus/testing';
+} from '../../../src/index.ts';
+import {
+  clientToken,
+  InjectClient,
+  InjectNode,
+  Respond,
+  ScalebusModule,
+  Serve,
+  Subscribe,
+} from '../../../src/clients/nestjs/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 import { z } from 'zod';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import { startHttpApp } from './http-app.ts';

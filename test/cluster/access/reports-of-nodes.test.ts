@@ -96,17 +96,11 @@ describe('the reports of nodes', function suite() {
     assert.deepEqual(got.toSorted(), reportTopics.map((topic) => `${topic} hall`).toSorted());
   });
 
-  it('are not mistaken for those of a first-release node if they come from an edge', async () => {
+  it('do not change the state of a device without a version, whether a node or an edge publishes them', async () => {
     const edge = await startEdge();
     edge.bus.publish('/device/boiler/b1/online', { node: 'a', clientId: 'c' });
-    assert.equal(await stateOf('boiler/b1'), 'unknown');
-  });
-
-  it('do not affect a device of a tenant if they come from a first-release node', async () => {
-    for (const product of ['boiler', 'tenant--acme.boiler']) {
-      site.node.bus.publish(`/device/${product}/b1/offline`, { node: 'a', reason: 'closed' });
-    }
-    assert.deepEqual([await stateOf('boiler/b1'), await stateOf('tenant--acme.boiler/b1')], ['offline', 'unknown']);
+    site.node.bus.publish('/device/boiler/b2/offline', { node: 'a', reason: 'closed' });
+    assert.deepEqual([await stateOf('boiler/b1'), await stateOf('boiler/b2')], ['unknown', 'unknown']);
   });
 
   it('set neither state nor values of a device of a tenant if they come from an edge', async () => {

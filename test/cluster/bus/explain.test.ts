@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 describe('explain', () => {
-  it('returns the strategy name that the program passed, on every node', async () => {
+  it('returns one name for each strategy on every node, however the program has spelled it', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const nodes = await cluster.startAll();
     const words = ['by-key', 'hashed', 'least-in-flight', 'least-pending', 'oldest'] as const;
@@ -12,10 +12,13 @@ describe('explain', () => {
     await cluster.pass(100);
     for (const { bus } of nodes) {
       const explained = bus.explain('/t').groups.map(({ name, strategy }) => `${name} ${strategy}`);
-      assert.deepEqual(
-        explained.toSorted(),
-        words.map((word) => `${word} ${word}`),
-      );
+      assert.deepEqual(explained.toSorted(), [
+        'by-key by-key',
+        'hashed by-key',
+        'least-in-flight least-pending',
+        'least-pending least-pending',
+        'oldest oldest',
+      ]);
     }
   });
 });

@@ -160,6 +160,7 @@ async function fedByHand(): Promise<{ cluster: TestCluster; got: unknown[]; gaps
   hello.u8(1);
   hello.varint(1);
   hello.text('');
+  hello.u8(0);
   const request = {
     kind: 'bus',
     interaction: 'channel',

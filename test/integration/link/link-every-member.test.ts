@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { call, defineService } from 'scalebus';
+import { call, defineService } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['n0', 'n1', 'n2', 'n3', 'n4', 'n5'];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer, type Server } from 'node:net';
-import { connectGuest, createMqttGateway, createNode } from 'scalebus';
+import { connectGuest, createMqttGateway, createNode } from '../../../src/index.ts';
 
 describe('a guest that dials a port of another program', () => {
   const noNode = { code: 'unavailable', message: /what listens there is not a scalebus node/ };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { MemoryRegistry, SimCluster } from 'scalebus/testing';
+import { MemoryRegistry, SimCluster } from '../../../src/testing/index.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 
 describe('a node that starts without its registry', () => {

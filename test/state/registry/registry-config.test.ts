@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readRegistryConfig, type RegistryOptions } from 'scalebus';
+import { readRegistryConfig, type RegistryOptions } from '../../../src/index.ts';
 import { readNamedBlock } from '../../docs/snippets.ts';
 
 async function read(content: string | Uint8Array): Promise<RegistryOptions> {

@@ -10,14 +10,9 @@ describe('bus/lane-hello', () => {
     }
   });
 
-  it('accepts a hello from an earlier build, which has no hasSent flag', () => {
-    const bytes = writeHello(wireVersion, { key: '', windowId: 1, hasSent: true });
-    assert.deepEqual(readHello(bytes.subarray(0, -1)), { key: '', windowId: 1, hasSent: false });
-  });
-
   it('refuses incomplete bytes and unknown versions', () => {
     const bytes = writeHello(wireVersion, { key: 'abc', windowId: 1, hasSent: true });
-    for (let length = 0; length < bytes.length - 1; length += 1) {
+    for (let length = 0; length < bytes.length; length += 1) {
       assert.equal(readHello(bytes.subarray(0, length)), undefined);
     }
     assert.equal(readHello(writeHello(0, { key: '', windowId: 1, hasSent: false })), undefined);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { cacheCalls, call, ClusterError, defineService, fallbackCalls, limitCalls } from 'scalebus';
+import { cacheCalls, call, ClusterError, defineService, fallbackCalls, limitCalls } from '../../../../src/index.ts';
 import type { RpcOptions } from '../../../../src/cluster/rpc/rpc-options.ts';
-import { SimCluster } from 'scalebus/testing';
+import { SimCluster } from '../../../../src/testing/index.ts';
 
 const shop = defineService('shop', { version: '1.0.0', methods: { echo: call<unknown, unknown>(), other: call() } });
 const methods = ['shop/echo'];

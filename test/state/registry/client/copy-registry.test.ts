@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Registry } from 'scalebus';
-import { MemoryRegistry } from 'scalebus/testing';
+import type { Registry } from '../../../../src/index.ts';
+import { MemoryRegistry } from '../../../../src/testing/index.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 import { copyRegistry } from '../../../../src/state/registry/client/copy-registry.ts';
 

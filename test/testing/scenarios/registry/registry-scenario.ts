@@ -5,7 +5,7 @@ import { retryUntilAborted } from '../../../../src/state/registry/client/retry-u
 import { healthyDisk } from '../../../../src/testing/sim-disk.ts';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
 import { RegistryLab } from './registry-lab.ts';
-import { RegistryLoad } from '../../../../src/testing/scenarios/registry/registry-load.ts';
+import { RegistryLoad } from '../../../../src/testing/conformance/registry-load.ts';
 
 /**
  * Simulates the embedded registry, a key-value store that its servers (the voters) replicate by Raft. Clients read,

@@ -1,5 +1,5 @@
-import type { RegistryEvent, RegistryLock } from '../../../state/registry/api.ts';
-import { checkLinearizable, type HistoryCall, type RegisterCall, registerModel } from '../../linearizability.ts';
+import type { RegistryEvent, RegistryLock } from '../../state/registry/api.ts';
+import { checkLinearizable, type HistoryCall, type RegisterCall, registerModel } from '../linearizability.ts';
 
 /** The fields of a lock that the checker reads. `isHeld` is read again when the next client acquires the lock. */
 export type CheckedLock = Pick<RegistryLock, 'token' | 'isHeld'>;

@@ -1,11 +1,11 @@
 import type { Subscription } from 'rxjs/internal/Subscription';
-import type { Clock } from '../../../base/clock.ts';
-import { ClusterError, mayHaveRun } from '../../../base/errors.ts';
-import type { Random } from '../../../base/random.ts';
-import { sleep } from '../../../base/time/waiting.ts';
-import type { RegistryEntry } from '../../../state/registry/api/registry-backend.ts';
-import type { Registry, RegistryEvent } from '../../../state/registry/api.ts';
-import type { RegisterCall } from '../../linearizability.ts';
+import type { Clock } from '../../base/clock.ts';
+import { ClusterError, mayHaveRun } from '../../base/errors.ts';
+import type { Random } from '../../base/random.ts';
+import { sleep } from '../../base/time/waiting.ts';
+import type { RegistryEntry } from '../../state/registry/api/registry-backend.ts';
+import type { Registry, RegistryEvent } from '../../state/registry/api.ts';
+import type { RegisterCall } from '../linearizability.ts';
 import { RegistryChecker } from './registry-checker.ts';
 
 /** The error codes that an outage may cause. Any other error is a violation. */

@@ -1,7 +1,7 @@
-import { RegistryChecker } from '../../../../src/testing/scenarios/registry/registry-checker.ts';
-import { itAccepts, itRefuses } from '../../checker-cases.ts';
+import { RegistryChecker } from '../../../src/testing/conformance/registry-checker.ts';
+import { itAccepts, itRefuses } from '../checker-cases.ts';
 
-describe('testing/scenarios/registry/registry-checker', () => {
+describe('testing/conformance/registry-checker', () => {
   itAccepts('a read of the last write, and locks that follow each other', () =>
     judge((checker) => {
       checker.recordCall('/k', { start: 5, end: 6, call: { type: 'read', value: 'b' } });
