@@ -62,6 +62,7 @@ export type {
   BusRespondContext,
   BusRespondHandler,
   EventBus,
+  SubscriptionInfo,
   Undelivered,
 } from './cluster/bus/event-bus.ts';
 export type {
@@ -80,6 +81,7 @@ export { topicSegment } from './base/topic.ts';
 export { createLocalBus, type LocalBusOptions } from './cluster/bus/create-local-bus.ts';
 export type { Explanation } from './cluster/bus/explain.ts';
 export type { BusHooks } from './cluster/bus/hooks.ts';
+export type { BusLinkInfo } from './cluster/bus/link-info.ts';
 export type { BusObservable } from './cluster/bus/observe.ts';
 export type { EventSource, PublishFromOptions, PublishFromReport } from './cluster/bus/publish-from.ts';
 export { decodeWith } from './cluster/bus/schema.ts';
@@ -90,13 +92,22 @@ export { type DefinedError, defineError, type ErrorDefinition } from './cluster/
 export { notExecuted } from './cluster/rpc/not-executed.ts';
 
 // Context and cancellation
-export type { HandlerContext, Middleware, RequestContext } from './cluster/rpc/context-types.ts';
+export type { Contexts, HandlerContext, Middleware, RequestContext } from './cluster/rpc/context-types.ts';
 export type { CancelToken } from './base/cancel.ts';
+export type { Unlisten } from './base/listeners.ts';
 
 // Members and health
-export type { GossipMessage, Member, MemberEvent, PartitionState } from './cluster/membership/api.ts';
+export type {
+  ClusterWatch,
+  Gossip,
+  GossipMessage,
+  Member,
+  MemberEvent,
+  PartitionState,
+} from './cluster/membership/api.ts';
 export type { MembersEvent } from './cluster/membership/members-stream.ts';
 export { type Readiness, readinessOf } from './host/readiness.ts';
+export type { Startup, StartupPart } from './host/startup.ts';
 
 // Logging and telemetry
 export type { GivenLogger as Logger, LogFields, LogLevel } from './base/logger.ts';
@@ -106,7 +117,7 @@ export { JsonLogger, type JsonLoggerOptions } from './io/nodejs/json-logger.ts';
 
 // Guests, RSocket clients and processes
 export type { RsocketAccountAuthenticator, RsocketAuthenticator, RsocketClient } from './cluster/link/link-options.ts';
-export type { GuestNode } from './host/commands/guest-node.ts';
+export type { GuestNode, MemberView } from './host/commands/guest-node.ts';
 export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './node/connect-rsocket.ts';
 export { connectGuest, type GuestOptions } from './node/guests/connect-guest.ts';
 export { type ProcessesOptions, runProcesses } from './node/processes/run-processes.ts';
@@ -115,6 +126,7 @@ export { type ProcessesOptions, runProcesses } from './node/processes/run-proces
 export type {
   AppendOptions,
   AppendReceipt,
+  ConsumerInfo,
   ConsumerOptions,
   Delivery,
   EventStream,
@@ -125,6 +137,7 @@ export type {
   StreamDefinition,
   StreamEvent,
   StreamInfo,
+  StreamReading,
   Streams,
 } from './state/streams/api.ts';
 
@@ -136,6 +149,7 @@ export type {
   KeyedObjects,
   NamedType,
   NoMethods,
+  ObjectCallOptions,
   ObjectClient,
   ObjectDefinition,
   ObjectMethods,
@@ -152,6 +166,7 @@ export type {
   DefinedJob,
   JobHandler,
   JobOptions,
+  JobPage,
   JobRun,
   Jobs,
   JobStart,
@@ -161,55 +176,110 @@ export { RetryLaterError, UnrecoverableError } from './features/jobs/api/job-err
 
 // Registry and shared data
 export type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './features/shared/api.ts';
-export type { Leader, LockOptions, Registry, RegistryEvent, RegistryLock } from './state/registry/api.ts';
+export type {
+  DirectoryEntry,
+  DirectoryEvent,
+  DirectoryHandle,
+  Leader,
+  LockOptions,
+  Registry,
+  RegistryEvent,
+  RegistryLock,
+  RegistrySession,
+} from './state/registry/api.ts';
 export { TokenFence } from './state/registry/client/token-fence.ts';
 export type { RegistryOptions } from './state/registry/options.ts';
 export { readRegistryConfig } from './state/registry/registry-config.ts';
 
 // Resources and configuration
-export type { ResourceCommit, ResourceInfo, Resources, ResourceSource } from './state/resources/api.ts';
+export type {
+  NodeReport,
+  ResourceCommit,
+  ResourceDifference,
+  ResourceInfo,
+  ResourceRevision,
+  Resources,
+  ResourceSource,
+} from './state/resources/api.ts';
+export type { ClusterConfig } from './state/resources/node-resources.ts';
 
 // Devices
 export type {
   DeviceCommandOptions,
+  DeviceCommandOutcome,
   DeviceCommandResult,
   DeviceEntry,
   DeviceFilter,
   DeviceInfo,
+  DeviceLogEntry,
   DeviceName,
+  DevicePage,
+  DevicePoint,
+  DevicePutTrial,
   Devices,
+  DeviceState,
+  DeviceStatus,
   DeviceValues,
+  ExportedDevice,
+  WantedValues,
 } from './features/devices/api.ts';
-export type { Admission, Authenticate, ConnectAttempt } from './features/devices/api/device.ts';
+export type {
+  Admission,
+  Authenticate,
+  ConnectAttempt,
+  DeviceFault,
+  MessageOutcome,
+  RequestRoute,
+} from './features/devices/api/device.ts';
 export { createGateway, type NodeGateway, type NodeGatewayOptions } from './features/devices/api/gateway.ts';
 export type { ProductModel } from './features/devices/api/product.ts';
+export type { RotatedSecret } from './features/devices/api/rotations.ts';
+export type { GatewayStats } from './features/devices/gateway/gateway-counters.ts';
 export type { DeviceListenerOptions } from './features/devices/listeners/options.ts';
 export type { DeviceListener } from './features/devices/listeners/running-listener.ts';
 export { startListener } from './features/devices/listeners/start-listener.ts';
 export { loadProducts } from './features/devices/products/load-products.ts';
 export { loadDeviceProtocol } from './features/devices/products/load-protocol.ts';
-export type { DeviceSimulation } from './features/devices/simulated/device-simulation.ts';
+export type {
+  DeviceSimulation,
+  SimulatedDevice,
+  SimulationStats,
+} from './features/devices/simulated/device-simulation.ts';
 export type { DeviceBehavior } from './features/devices/simulated/machine/device-plan.ts';
 export type { SimulationOptions } from './features/devices/simulated/options.ts';
 export { simulateDevices } from './features/devices/simulated/simulate-devices.ts';
 
 // Edges, files and rollouts
-export type { FileInfo, Files } from './features/files/api.ts';
-export type { Rollouts, RolloutStatus } from './features/rollouts/api.ts';
+export type { FileInfo, Files, SignedFile } from './features/files/api.ts';
+export type { RolloutDevicePage, Rollouts, RolloutStatus } from './features/rollouts/api.ts';
 
 // MQTT
 export { createMqttBroker, type MqttBroker } from './features/broker/mqtt-broker.ts';
 export type { BrokerAuthenticate, BrokerAuthMethod, BrokerLoginAnswer } from './features/broker/access.ts';
+export type { DenyRule } from './features/broker/access/deny-list.ts';
+export type { DenyReport } from './features/broker/admin-rows.ts';
+export type { BrokerCounters } from './features/broker/broker-counters.ts';
 export { createMqttGateway, type MqttGateway } from './features/broker/mqtt-gateway.ts';
 export type { MqttBrokerOptions, MqttGatewayOptions } from './features/broker/options.ts';
 
 // History
-export type { History, HistoryAnswer, HistoryPoint, HistoryQuery, HistorySeries } from './features/history/api.ts';
+export type {
+  History,
+  HistoryAnswer,
+  HistoryCorrected,
+  HistoryEntry,
+  HistoryInfo,
+  HistoryPage,
+  HistoryPoint,
+  HistoryQuery,
+  HistorySeries,
+} from './features/history/api.ts';
 
 // Rules and alarms
 export { type NodeRules, type RuleOptions, startRules } from './features/rules/node-rules.ts';
-export type { Alarm, AlarmQuery, Alarms } from './features/rules/api/rule-state.ts';
+export type { Alarm, AlarmPage, AlarmQuery, Alarms, Mute, MuteChange } from './features/rules/api/rule-state.ts';
 export { clusterAlarms } from './features/rules/cluster/cluster-alarms.ts';
+export type { RuleStats } from './features/rules/runner-options.ts';
 
 // Bridges
 export type { BridgeInfo, Bridges } from './features/bridges/api.ts';
@@ -222,16 +292,16 @@ export type { ConsoleUser } from './node/logins/caller.ts';
 
 // For extenders: node parts, transports and codecs
 export type { Address } from './base/address.ts';
-export type { Clock } from './base/clock.ts';
+export type { CancelTimer, Clock, MonotonicMs, WallMs } from './base/clock.ts';
 export type { Codec } from './io/codec/api.ts';
-export type { Connection, ConnectionHandlers, Connections } from './io/transport/connections.ts';
+export type { Connection, ConnectionHandlers, Connections, ConnectionServer } from './io/transport/connections.ts';
 export type { NodeExtension } from './node/node-extension.ts';
 export type { HostParts as NodeParts } from './host/host-parts.ts';
 
 // For extenders: storage, registry backends and resource kinds
 export type { ResourceDocument, ResourceKind, RunningResource } from './host/resource-kind.ts';
 export type { NodeStorage } from './io/storage/api.ts';
-export type { Log, LogReader, Logs } from './io/storage/log.ts';
+export type { Log, LogBatch, LogHold, LogReader, Logs, NewBatch } from './io/storage/log.ts';
 export { RecordCursor } from './io/storage/machine/record-cursor.ts';
 export { RecordWriter } from './io/storage/machine/record-writer.ts';
 export type { StateStore, StateTable } from './io/storage/state-store.ts';
@@ -242,11 +312,13 @@ export type {
   RegistryCommit,
   RegistryContext,
   RegistryEntry,
+  RegistryListing,
   RegistryProvider,
 } from './state/registry/api/registry-backend.ts';
 
 // For extenders: device protocols
 export type {
+  CommandFrame,
   DecodeContext,
   FrameCommand,
   FrameMessage,
@@ -268,13 +340,23 @@ export type {
 export { defineDeviceProtocol } from './features/devices/gateway/define-device-protocol.ts';
 
 // For extenders: rule steps and bridge connectors
-export type { RuleContext, RuleField, RuleMessage, RuleNode, RuleStep } from './features/rules/api.ts';
+export type {
+  RuleContext,
+  RuleField,
+  RuleFieldMap,
+  RuleMessage,
+  RuleNode,
+  RuleStep,
+  RuleValue,
+} from './features/rules/api.ts';
 export type {
   BridgeConnector,
   BridgeContext,
   BridgeEnd,
+  BridgeFailure,
   BridgeLink,
   BridgeMessage,
   ReceivedMessage,
+  WantedRetained,
 } from './features/bridges/api/bridge.ts';
 export { defineRuleStep } from './features/rules/define-rule-step.ts';

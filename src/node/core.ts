@@ -6,6 +6,7 @@
 export { createCoreNode as createNode } from './create-core-node.ts';
 export type { CoreNode } from './core-node.ts';
 export type { CoreNodeOptions, TlsOptions } from './options/core-options.ts';
+export type { BusLinkInfo } from '../cluster/bus/link-info.ts';
 
 export type { BusObservable } from '../cluster/bus/observe.ts';
 export type { BusHooks } from '../cluster/bus/hooks.ts';
@@ -15,6 +16,7 @@ export type {
   BusRespondContext,
   BusRespondHandler,
   EventBus,
+  SubscriptionInfo,
   Undelivered,
 } from '../cluster/bus/event-bus.ts';
 export type { Explanation } from '../cluster/bus/explain.ts';
@@ -37,7 +39,7 @@ export { plainData, type PlainDataSchema } from '../cluster/rpc/plain-data.ts';
 export type { PlainData } from '../io/codec/plain-data-type.ts';
 export { type ClassOptions, registerClass } from '../io/codec/register-class.ts';
 export type { ClientOptions, RpcManager, ServiceRegistration } from '../cluster/rpc/rpc-manager.ts';
-export type { HandlerContext, Middleware, RequestContext } from '../cluster/rpc/context-types.ts';
+export type { Contexts, HandlerContext, Middleware, RequestContext } from '../cluster/rpc/context-types.ts';
 export type {
   CallAllResult,
   CallContext,
@@ -84,13 +86,22 @@ export type {
   Receipt,
   SubscribeOptions,
 } from '../cluster/bus/api.ts';
-export type { GossipMessage, Member, MemberEvent, PartitionState } from '../cluster/membership/api.ts';
+export type {
+  ClusterWatch,
+  Gossip,
+  GossipMessage,
+  Member,
+  MemberEvent,
+  PartitionState,
+} from '../cluster/membership/api.ts';
 export type { InstanceEvent, MethodKind, ServiceInstance } from '../cluster/rpc/api.ts';
+export type { Unlisten } from '../base/listeners.ts';
 export type { CancelToken } from '../base/cancel.ts';
 export type { Address } from '../base/address.ts';
-export type { Clock } from '../base/clock.ts';
+export type { CancelTimer, Clock, MonotonicMs, WallMs } from '../base/clock.ts';
 export { ProcessMetrics } from '../io/metrics/process-metrics.ts';
 export type { Codec } from '../io/codec/api.ts';
 export type { Counter, Gauge, Histogram, Metrics } from '../io/metrics/api.ts';
+export type { Startup, StartupPart } from '../host/startup.ts';
 export type { MetricLabels } from '../io/metrics/api.ts';
 export { type Readiness, readinessOf } from '../host/readiness.ts';

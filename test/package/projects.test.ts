@@ -121,9 +121,12 @@ describe('the package in a project', function projects() {
     }
   });
 
-  it('lets a program export schemas and contracts whose declarations import no other package', async () => {
+  it('lets a program export schemas, contracts and results whose declarations import no other package', async () => {
     // With pnpm, a declaration that needs one of our dependencies fails with TS2742.
-    const contracts = `import { call, defineError, defineService, plainData } from 'scalebus';
+    const contracts = `import { call, type ClusterNode, defineError, defineObject, defineService, plainData } from 'scalebus';
+      const cart = defineObject('cart', { state: { due: 0 }, methods: {} });
+      export const results = async ({ devices, jobs, objects, streams }: ClusterNode) =>
+        [devices.list(), devices.watch({}), jobs.list('bill'), objects.get(cart, '1'), (await streams.open('s')).read()] as const;
       export const order = plainData<{ at: Date }>();
       export const find = call({ input: plainData<number>(), output: order });
       export const orders = defineService('orders', { version: '1.0.0', methods: { find } });
