@@ -7,9 +7,6 @@ import { rootFolder } from '../integration/process-fixture.ts';
 import { findBrokenLinks } from '../docs/links.ts';
 import { installedFolder, installTimeoutMs, packInto, type UserFolder } from './user-folder.ts';
 
-/** These are only in the repository, as the index of the manual says. */
-const maintainerPages = /(?:^|: )(?:docs\/(?:decisions\/|internals\/|architecture\.md|style\.md)|CONTRIBUTING\.md)/;
-
 describe('the tarball', function tarball() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
@@ -94,9 +91,9 @@ await node.stop();`,
     );
   });
 
-  it('omits the source, and the pages that only maintainers read', () => {
+  it('omits the source and the decision records, which only maintainers read', () => {
     assert.deepEqual(
-      files.filter((path) => path.startsWith('src/') || maintainerPages.test(path)),
+      files.filter((path) => path.startsWith('src/') || path.startsWith('docs/decisions')),
       [],
     );
   });
@@ -117,13 +114,10 @@ await node.stop();`,
     assert.deepEqual([...parts].toSorted(), licensed.toSorted());
   });
 
-  it('has every file and heading for users that its documents link to', () => {
+  it('has every file and heading that its documents link to', () => {
     const documents = files.filter((path) => path.endsWith('.md'));
     assert.ok(documents.includes('README.md') && documents.includes('docs/guide/rules.md'));
-    assert.deepEqual(
-      findBrokenLinks(installed, documents).filter((link) => !maintainerPages.test(link)),
-      [],
-    );
+    assert.deepEqual(findBrokenLinks(installed, documents), []);
   });
 
   it('resolves each name that its chunks require, also in the packages that the user has installed', async () => {
