@@ -8,6 +8,7 @@ import type { EventBus } from '../cluster/bus/event-bus.ts';
 import type { ClusterWatch, Member, PartitionState } from '../cluster/membership/api.ts';
 import { type MembersEvent, membersStream, partitionStream } from '../cluster/membership/members-stream.ts';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.ts';
+import { checkFunction } from '../base/option-checks.ts';
 import { CancelSource, type CancelToken } from '../base/cancel.ts';
 import type { Clock } from '../base/clock.ts';
 import { ClusterError, type ErrorCode, withoutCode } from '../base/errors.ts';
@@ -193,7 +194,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       access: this.options.access,
       storage: this.#storage,
       links: () => this.running().links,
-      onStop: (name, stop) => this.#modules.add(name, stop),
+      onStop: (name, stop) => {
+        checkFunction('stop of onStop(name, stop)', stop);
+        return this.#modules.add(name, stop);
+      },
       [hostKey]: this,
     };
   }

@@ -27,4 +27,11 @@ describe('the order of modules and handlers in a shutdown', () => {
     await cluster.settle(cluster.stop('worker'));
     assert.deepEqual(seen, ['results']);
   });
+
+  it('refuses a hook without a name, which would never run', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const { parts } = await cluster.settle(cluster.start('a'));
+    const withoutName = (): unknown => Reflect.apply(parts.onStop.bind(parts), undefined, [async () => undefined]);
+    assert.throws(withoutName, { code: 'invalid-options', message: /onStop\(name, stop\)/ });
+  });
 });

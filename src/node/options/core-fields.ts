@@ -265,6 +265,8 @@ export const processFields = fields({
    * @defaultValue `5s`
    */
   drainMs: duration({ min: 0, max: '10m' }),
+  /** Has no effect: `onStop` hooks always run after the handlers have finished. */
+  stopOrder: choice(['handlers-first'], { isOld: true }),
   /**
    * While the measured heap usage is above 85 % of the heap limit and growing, the node refuses new work
    * of the logins that use the most memory, and then closes their connections. Set it to `false` if your own code

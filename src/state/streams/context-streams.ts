@@ -1,3 +1,4 @@
+import { ClusterError } from '../../base/errors.ts';
 import { withoutMeta } from '../../cluster/rpc/context-meta.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import type { EventStream, Streams } from './api.ts';
@@ -22,7 +23,13 @@ export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
     };
     return {
       ...streams,
-      define: async (...input) => toView(await streams.define(...input)),
+      define: async (name, definition, ...more: readonly unknown[]) => {
+        if (more[0] === undefined) return toView(await streams.define(name, definition));
+        throw new ClusterError(
+          'invalid-options',
+          'streams.define takes no third argument: to lower a setting, call streams.update',
+        );
+      },
       update: async (...input) => toView(await streams.update(...input)),
       open: async (...input) => toView(await streams.open(...input)),
       publishAt: (at, topic, value, options = {}) => streams.publishAt(at, topic, value, setMeta(options)),

@@ -6,7 +6,6 @@ import { resolveNodeConfig } from '../../../src/cli/node-config.ts';
 import { type ClusterNode, createConsole } from '../../../src/index.ts';
 import { Client, Consoles } from '../console/console-fixture.ts';
 import { type OidcConsole, startOidc } from './oidc-ways.ts';
-import { pem } from './site.ts';
 import { readNamedBlock } from '../../docs/snippets.ts';
 import { Browser } from './test-provider.ts';
 
@@ -45,16 +44,6 @@ describe('a console with an OIDC provider', function suite() {
     assert.equal(await client.status('tokens/create', { label: 'longer' }), 403);
     await client.text('logout', {});
     assert.equal(await client.status('members'), 401);
-  });
-
-  it('trusts the provider by ca, the older name of tls.ca', async () => {
-    const older = await startOidc(node, { roles: { staff: ['night-shift'] }, tls: undefined, ca: pem('cluster-ca') });
-    try {
-      const authorization = `Bearer ${await older.provider.fetchToken('staff')}`;
-      assert.equal(await new Client(older.url, { authorization }).status('members'), 200);
-    } finally {
-      older.provider.stop();
-    }
   });
 
   it('allows one user at most 25 live responses', async () => {

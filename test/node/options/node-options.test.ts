@@ -55,7 +55,7 @@ describe('node options', () => {
   it('refuse options that were removed', () => {
     const removed: readonly (readonly [object, RegExp])[] = [
       [{ drainIdle: '1s' }, /takes no option drainIdle/],
-      [{ stopOrder: 'modules-first' }, /takes no option stopOrder/],
+      [{ stopOrder: 'modules-first' }, /stopOrder: .*handlers-first/],
       [{ awakeMaxUs: 500 }, /takes no option awakeMaxUs; give .* awakeMax,/],
       [{ rpc: { retry: { attemptsMax: 2 } } }, /takes no option attemptsMax/],
       [{ nodes: [{ name: 'a', address: 'a:1', zone: 'north' }] }, /takes no option zone/],

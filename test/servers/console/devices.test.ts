@@ -178,7 +178,7 @@ describe('the pages of devices and products in Chromium', function inChromium() 
     await tab.lookOnPhone('device');
     await tab.see('No history records');
     assert.doesNotMatch(await page.innerText('main'), /no stream records/);
-    await tab.open('devices?device=boiler/b100&range=24h');
+    await tab.open('devices?device=boiler/b100&from=24h');
     await page.locator('a[aria-current=true]', { hasText: '24h' }).waitFor();
   });
 

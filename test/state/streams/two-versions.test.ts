@@ -49,6 +49,14 @@ describe('two versions of a program', () => {
     for (const name of cluster.running) cluster.kill(name, 'reset');
   });
 
+  it('refuses the option exact, and does not merge the definition instead', async () => {
+    const { streams } = cluster.node('old');
+    const words = ['orders', { retention: { age: '30d' } }, { exact: true }];
+    const defining: Promise<unknown> = Reflect.apply(streams.define.bind(streams), undefined, words);
+    await assert.rejects(cluster.settle(defining), { code: 'invalid-options', message: /streams\.update/ });
+    assert.equal((await cluster.settle(orders.info())).definition.retention?.ageMs, 7 * dayMs);
+  });
+
   it('raise the settings of a stream once, and a rollback keeps them and logs a warning', async () => {
     const raised = { topics: ['/a'], retention: { ageMs: 30 * dayMs, events: 100 }, sync: 'interval' };
     const two = { topics: ['/a'], retention: { age: '30d', events: 100 }, sync: 'interval' } as const;
