@@ -104,6 +104,7 @@ export class HostedType implements TypeContext {
       nowMs: () => dueNowMs(clock),
       fire: (key) => this.#fireAlarm(key, 'reminder'),
     });
+    let isJoined = false;
     this.role = placement.join({
       ...withoutUndefined({ copies, strict, stored, slots }),
       name: typeToRole(name),
@@ -113,9 +114,14 @@ export class HostedType implements TypeContext {
       handle: (call) => this.#handle(call),
       merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
       // Called when this node becomes the owner of a slot, and when it ceases to be.
-      loaded: (slot) => this.#scheduleReminders(slot),
+      loaded: (slot) => {
+        if (isJoined) this.#scheduleReminders(slot);
+      },
       released: (slot) => this.#dropSlot(slot),
     });
+    // A lone node gets its slots before `join` returns the role that has their records.
+    isJoined = true;
+    for (const slot of this.role.owned()) this.#scheduleReminders(slot);
   }
 
   method(name: string): ObjectMethod {

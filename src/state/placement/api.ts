@@ -15,7 +15,7 @@ import type { Unlisten } from '../../base/listeners.ts';
  */
 export interface Placement {
   /**
-   * Lets this node own and replicate slots of a role. Slots arrive later, see `PlacementRole.loaded`. Throws `in-use`
+   * Lets this node own and replicate slots of a role. Slots arrive through `PlacementRole.loaded`. Throws `in-use`
    * if this node has already joined the role, and `invalid-options`.
    */
   join(role: PlacementRole): PlacedRole;
@@ -104,7 +104,10 @@ export interface PlacementRole {
    * once.
    */
   isShared?(key: string): boolean;
-  /** Called when this node becomes the owner of a slot, and has all of its records. */
+  /**
+   * Called when this node becomes the owner of a slot, and has all of its records. That can be before `join` has
+   * returned.
+   */
   loaded?(slot: number): void;
   /**
    * Called so that the module writes the state of a slot that it has only in memory. It MUST NOT throw. It is called in
