@@ -1,7 +1,9 @@
 import { ClusterError } from '../../base/errors.ts';
 import { withoutMeta } from '../../cluster/rpc/context-meta.ts';
 import type { FeatureHost } from '../../host/feature.ts';
+import { replicationFactorOf } from '../../host/replication-factor.ts';
 import type { EventStream, Streams } from './api.ts';
+import { defineAtStart } from './define-at-start.ts';
 
 /**
  * Wraps `Streams` for use by programs, so that the context of the current call or event travels with what they append
@@ -24,11 +26,13 @@ export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
     return {
       ...streams,
       define: async (name, definition, ...more: readonly unknown[]) => {
-        if (more[0] === undefined) return toView(await streams.define(name, definition));
-        throw new ClusterError(
-          'invalid-options',
-          'streams.define takes no third argument: to lower a setting, call streams.update',
-        );
+        if (more[0] !== undefined) {
+          const text = 'streams.define takes no third argument: to lower a setting, call streams.update';
+          throw new ClusterError('invalid-options', text);
+        }
+        const define = (): Promise<EventStream> => streams.define(name, definition);
+        const needsRegistry = replicationFactorOf(host) !== undefined || definition?.strict === true;
+        return toView(await (needsRegistry ? defineAtStart(host, name, define) : define()));
       },
       update: async (...input) => toView(await streams.update(...input)),
       open: async (...input) => toView(await streams.open(...input)),
