@@ -95,7 +95,7 @@ function checkDisk({ name, storage }: FeatureHost): readonly HealthFinding[] {
   const free = `${Math.floor(space.freeBytes / mebibyte)} of ${Math.floor(space.totalBytes / mebibyte)} MiB are free`;
   const about = {
     subject: `disk of node ${name}`,
-    remedy: 'Lower the retention of streams and histories, or enlarge the disk.',
+    remedy: 'Lower the retention of streams and histories, remove a stream, or enlarge the disk.',
   };
   const headroom = headroomOf(space);
   if (headroom.untilFullBytes < 0) return [{ ...about, kind: 'stopped', message: `It is full: ${free}.` }];

@@ -12,7 +12,7 @@ export function openEdge(context: WorkloadContext): Promise<Workload> {
 
 async function openAtEdge({ node }: WorkloadContext): Promise<Workload> {
   // It deletes what the hub has confirmed, so it cannot make up for a loss there.
-  const stream = await node.streams.define('readings', { whenFull: 'refuse', retention: { untilAcknowledged: true } });
+  const stream = await node.streams.define('readings', { retention: { untilAcknowledged: true } });
   async function untilSent(sequence: number): Promise<void> {
     while (((await stream.info()).upstream?.[0]?.position ?? 0) <= sequence) await pause(50);
   }

@@ -89,7 +89,7 @@ function reports(way: ReportWay): WorkloadKind {
 async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'): Promise<Workload> {
   const { node, names, isFirstStart, hasCopies, onArrival } = context;
   const strict = kind === 'strict';
-  const copied = hasCopies ? {} : ({ copies: 2, whenFull: 'refuse' } as const);
+  const copied = hasCopies ? {} : ({ copies: 2 } as const);
   const settings = strict ? { strict } : copied;
   if (isFirstStart) await node.streams.define(`${kind}-${node.name}`, settings);
   const streams = new Map<string, Package.EventStream>();

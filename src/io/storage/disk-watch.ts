@@ -7,7 +7,7 @@ import type { StorageMetrics } from './storage-metrics.ts';
  * How full the disk is, and the consequences.
  *
  * - `low`: a line is logged.
- * - `short`: logs that may drop their oldest records delete one file per poll.
+ * - `short`: an error is logged, histories postpone compaction, and no stream is handed to this node.
  * - `full`: logs reject records, except high-priority ones and deletions of state. Reads and deletes still work.
  */
 export type DiskLevel = 'free' | 'low' | 'short' | 'full';
@@ -123,8 +123,8 @@ export class DiskWatch {
 
 /**
  * Returns the space left for files that users store in the cluster. Such files must be refused before the disk is
- * `short`, the level at which streams drop records. The margin equals the distance from `short` to `full`, so files are
- * refused below 8 % or 1.75 GiB of free space.
+ * `short`. The margin equals the distance from `short` to `full`, so files are refused below
+ * 8 % or 1.75 GiB of free space.
  */
 export function spaceForFiles({ untilShortBytes, untilFullBytes }: DiskHeadroom): number {
   return untilShortBytes - (untilFullBytes - untilShortBytes);

@@ -18,7 +18,6 @@ export interface ResolvedLogOptions {
   readonly damage: 'skip' | 'cut' | 'refuse';
   readonly priority: 'high' | 'normal';
   readonly onDropped?: LogOptions['onDropped'];
-  readonly mayDrop?: LogOptions['mayDrop'];
   readonly findGrace?: LogOptions['findGrace'];
   readonly usesReserve?: LogOptions['usesReserve'];
   /** Size at which a new segment is started. */
@@ -36,9 +35,8 @@ export function resolveLogOptions(userOptions: LogOptions): ResolvedLogOptions {
   checkWord('damage', options.damage, corruptionPolicies);
   checkWord('priority', options.priority, priorities);
   checkRetention(options.retention);
-  const { fileBytes = segmentBytesOf(options.retention), onDropped, mayDrop } = userOptions;
+  const { fileBytes = segmentBytesOf(options.retention), onDropped } = userOptions;
   if (onDropped !== undefined) checkFunction('onDropped', onDropped);
-  if (mayDrop !== undefined) checkFunction('mayDrop', mayDrop);
   checkInteger('fileBytes', fileBytes, segmentBytesMin, 0x4000_0000);
   const { durability, syncIntervalMs, retention, damage, priority } = options;
   return {
@@ -48,7 +46,6 @@ export function resolveLogOptions(userOptions: LogOptions): ResolvedLogOptions {
     damage,
     priority,
     onDropped,
-    mayDrop,
     findGrace: userOptions.findGrace,
     usesReserve: userOptions.usesReserve,
     segmentBytes: fileBytes,
@@ -82,7 +79,6 @@ const optionNames = new Set([
   'fileBytes',
   'priority',
   'onDropped',
-  'mayDrop',
   'findGrace',
   'usesReserve',
 ]);

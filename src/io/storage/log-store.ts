@@ -195,8 +195,7 @@ export class LogStore implements Logs {
       logger.error('the space of the disk is not known', { cause });
     }
     for (const log of this.#logs.values()) {
-      // When disk space is low, logs that allow it also drop their oldest records.
-      log?.applyRetention(disk.level === 'short' || disk.level === 'full');
+      log?.applyRetention();
       void log?.maintain();
       if (disk.level !== 'full') log?.retry();
     }

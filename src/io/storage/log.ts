@@ -79,16 +79,10 @@ export interface LogOptions {
    */
   readonly priority?: 'high' | 'normal';
   /**
-   * Called when `whenFull: 'drop-oldest'` deletes records that the retention limits or a hold (see `Log.hold`) would
-   * keep: those from `from` to before `next`. It must not throw.
+   * Called when `whenFull: 'drop-oldest'` deletes records that a hold (see `Log.hold`) would keep: those from `from` to
+   * before `next`. It must not throw.
    */
   readonly onDropped?: (from: number, next: number) => void;
-  /**
-   * Called before `drop-oldest` deletes the records before `next` because the disk is nearly full. If it returns false,
-   * it is called again some seconds later. `isFull` means that the disk already rejects records. It must not throw. @defaultValue
-   * always yes
-   */
-  readonly mayDrop?: (next: number, isFull: boolean) => boolean;
   /** @internal Returns the log's current grace period, if any. */
   readonly findGrace?: () => LogGrace | undefined;
   /**
@@ -125,9 +119,8 @@ export interface LogRetention {
   /** Maximum size of the log on disk, including held records. @defaultValue no limit but the disk */
   readonly bytesMax?: number;
   /**
-   * At `bytesMax`, or when the disk is nearly full: `drop-oldest` deletes held records too, and their readers get a
-   * gap; `refuse` makes
-   * `append` throw `disk-full`. @defaultValue 'refuse'
+   * At `bytesMax`: `drop-oldest` deletes held records too, and their readers get a gap; `refuse` makes `append` throw
+   * `disk-full`. A full disk always refuses. @defaultValue 'refuse'
    */
   readonly whenFull?: 'drop-oldest' | 'refuse';
 }

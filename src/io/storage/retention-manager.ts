@@ -131,11 +131,8 @@ export class RetentionManager {
     return true;
   }
 
-  /**
-   * Applies the limits. If `isSpaceShort`, the disk is nearly full, and the oldest segment is dropped if the log allows
-   * that. `newestMs` is the time of the newest record, or 0 if unknown.
-   */
-  applyLimits(next: number, isSpaceShort: boolean, newestMs: number): void {
+  /** Applies the limits. `newestMs` is the time of the newest record, or 0 if unknown. */
+  applyLimits(next: number, newestMs: number): void {
     const limits = this.#retention;
     const segments = this.#files.all;
     // The wall time minus its uncertainty, so that a clock that is ahead does not expire records early.
@@ -152,15 +149,10 @@ export class RetentionManager {
     // `graceFrom` is the oldest sequence that the earlier limit still protects. The new limits decide where reading
     // begins, unless the grace period keeps the protected records readable.
     const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#firstRetained });
-    let newFirst = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
-    // Records from `neededFrom` on are still within the limits or held, so deleting them is reported as a loss. A hold
-    // may point before the first record, but records that are already gone must not be reported again.
-    const neededFrom = Math.max(this.#first, Math.min(newFirst, state.heldFrom));
-    // Drop one segment at a time. The next poll of the disk shows whether more must go.
-    const secondSegmentFirst = segments[1]?.first ?? newFirst;
-    if (isSpaceShort && secondSegmentFirst > newFirst && this.#mayDrop(secondSegmentFirst)) {
-      newFirst = secondSegmentFirst;
-    }
+    const newFirst = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
+    // Only `bytesMax` deletes held records. A hold may point before the first record, but records that are already gone
+    // must not be reported again.
+    const neededFrom = Math.max(this.#first, state.heldFrom);
     if (newFirst > neededFrom) this.#reportDropped(neededFrom, newFirst);
     this.#advanceFirst(newFirst, graceFrom);
     this.#isFull =
@@ -172,11 +164,6 @@ export class RetentionManager {
     let from = Number.POSITIVE_INFINITY;
     for (const hold of this.#holds ?? []) from = Math.min(from, hold.from);
     return from;
-  }
-
-  #mayDrop(next: number): boolean {
-    const { options, shared } = this.#context;
-    return this.#retention.whenFull === 'drop-oldest' && options.mayDrop?.(next, shared.disk.isFull) !== false;
   }
 
   /**
@@ -233,11 +220,6 @@ export class RetentionManager {
 
   #reportDropped(from: number, next: number): void {
     this.#context.shared.metrics.droppedRecords.add(next - from);
-    this.#context.shared.logger.error('a log is full: records were deleted that somebody still needed', {
-      log: this.#context.name,
-      from,
-      next,
-    });
     this.#context.options.onDropped?.(from, next);
   }
 }

@@ -283,7 +283,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   trim(before: number): void {
     this.#retention.trim(Math.min(before, this.end));
-    this.applyRetention(false);
+    this.applyRetention();
   }
 
   /** Starts a new file for later records, so that `trim` can delete all current files. */
@@ -328,14 +328,11 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#closing;
   }
 
-  /**
-   * Applies the retention limits. If `isSpaceShort`, the disk is nearly full, and the oldest segment is dropped if the
-   * log's options allow that. Called when the number of segments changes, and periodically by `LogStore`.
-   */
-  applyRetention(isSpaceShort: boolean): void {
+  /** Applies the retention limits. Called when the number of segments changes, and periodically by `LogStore`. */
+  applyRetention(): void {
     const { timeMs } = this.#writer;
     if (this.#retention.shouldRollByAge(this.end, timeMs)) this.endFile();
-    this.#retention.applyLimits(this.end, isSpaceShort, timeMs);
+    this.#retention.applyLimits(this.end, timeMs);
   }
 
   /**
@@ -432,7 +429,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#context.options.durability === 'interval') this.#syncLater();
     if (this.files.all.length === this.#segmentCount && !this.#retention.isRemovalDue) return;
     this.#segmentCount = this.files.all.length;
-    this.applyRetention(false);
+    this.applyRetention();
   }
 
   #syncLater(): void {

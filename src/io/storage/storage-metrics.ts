@@ -19,9 +19,10 @@ const storageMetrics = {
     'Records that were found corrupt, or could not be stored',
   ),
   cutEnds: declareCounter('scalebus_log_cut_ends_total', 'Logs whose end was incomplete when they were opened'),
+  /** A full disk deletes nothing, so the logs of a node leave this at 0. */
   droppedRecords: declareCounter(
     'scalebus_log_dropped_records_total',
-    'Records deleted for lack of space while somebody still needed them',
+    'Records deleted at the size limit of a log while somebody still needed them',
   ),
 };
 

@@ -130,16 +130,13 @@ export function checkSameDefinition(stream: string, existing: StreamDefinition, 
  */
 export const smallFileBytes = 0x40_0000;
 
-/**
- * Returns the options of the log that stores a stream. `hasReplication` is true if the node has the option `copies`.
- */
-export function toLogOptions(definition: StreamDefinition, hasReplication: boolean): LogOptions {
-  const { whenFull = 'drop-oldest', strict = false } = definition;
+/** Returns the options of the log that stores a stream. Only the retention deletes records: a full disk refuses appends. */
+export function toLogOptions(definition: StreamDefinition): LogOptions {
   const retention = retentionOf(definition);
   const { ageMs } = retention;
   // The log enforces a limit by deleting old records. With `whenFull: refuse`, it therefore does not get these two
   // limits, and the stream rejects appends at them instead.
-  const { bytes, events } = whenFull === 'refuse' ? {} : retention;
+  const { bytes, events } = definition.whenFull === 'refuse' ? {} : retention;
   const fileBytes = findFileBytes(retention);
   return {
     ...(fileBytes === undefined ? undefined : { fileBytes }),
@@ -148,9 +145,6 @@ export function toLogOptions(definition: StreamDefinition, hasReplication: boole
       ...(ageMs === undefined ? undefined : { ageMs }),
       ...(bytes === undefined ? undefined : { bytes }),
       ...(events === undefined ? undefined : { records: events }),
-      // Here `whenFull` is about a full disk. A strict stream, or one on a node with replication, then rejects appends
-      // rather than delete records that its retention would keep.
-      whenFull: strict || hasReplication ? 'refuse' : whenFull,
     },
   };
 }

@@ -37,7 +37,7 @@ import { raiseDefinition } from './raise-definition.ts';
 import { LogSource } from './reading/log-source.ts';
 import type { StartPoint } from './reading/start-point.ts';
 import type { EarlyFeed } from './recorder-feed.ts';
-import { reportMissingFiles } from './report-drops.ts';
+import { reportMissingFiles } from './report-missing-files.ts';
 import type {
   AppendResult,
   AppendHints,
@@ -616,7 +616,7 @@ export class LocalStreams implements StreamHost {
     previousLog?: Log,
   ): Promise<HostedStream> {
     await previousLog?.close();
-    const log = await this.#parts.logs.open(logName(name), toLogOptions(definition, this.#parts.sinks !== undefined));
+    const log = await this.#parts.logs.open(logName(name), toLogOptions(definition));
     reportMissingFiles(log, name, this.#parts.concerns);
     this.#parts.protectUnsentRecords?.(log, name);
     const leader = new StreamLeader(name, definition, log, this.leaderParts);

@@ -64,12 +64,11 @@ export const streamFields = fields({
   topics: patterns,
   /** Streams whose records are collected here, each once and in order. @defaultValue none */
   sources: list(sourceFields, { expected: 'a list, such as [{ stream: "readings" }]' }),
-  /** Retention limits. The oldest records are deleted first. @defaultValue the stream grows until the disk is nearly full */
+  /** Retention limits. The oldest records are deleted first. @defaultValue the stream grows until the disk is full */
   retention: retentionFields,
   /**
-   * What happens at the limit of bytes or events, or when the disk is nearly full: `drop-oldest` deletes records, and
-   * readers get a gap; `refuse` makes `append` reject with `disk-full`. A strict stream never deletes records to free
-   * disk space.
+   * What happens at the retention's limit of bytes or events: `drop-oldest` deletes records, and readers get a gap;
+   * `refuse` makes `append` reject with `disk-full`. A full disk always refuses.
    */
   whenFull: choice(['drop-oldest', 'refuse'], { defaultValue: 'drop-oldest' }),
   /**

@@ -33,7 +33,6 @@ import { LocalStreams } from './local-streams.ts';
 import { NodeStreams, type NodeStreamsParts } from './node-streams.ts';
 import { RetryingTable } from './retrying-table.ts';
 import { RemoteStreams } from './remote-streams.ts';
-import { reportDrops } from './report-drops.ts';
 import { startReplication } from './start-replication.ts';
 import { streamContract, type StreamMethods } from './stream-contract.ts';
 import { StreamDirectory } from './stream-directory.ts';
@@ -71,7 +70,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const lastKnownLeaders = storage && new RetryingTable(createExemptTable(storage.state, 'stream homes'), clock);
   const directory = new StreamDirectory(self, streamTable, lastKnownLeaders);
   const owners = new StreamOwners(dataOwnersOf(host), clock);
-  const logs = storage && openLogs(host, storage, owners);
+  const logs = storage && openLogs(storage, owners);
   let isStarting = true;
   const scheduler = await startScheduler(host, codec);
   const streams = createStreams(host, {
@@ -138,11 +137,11 @@ function serveStreams(host: FeatureHost, streams: NodeStreams, local: LocalStrea
   host.clusterParts.rpc.register(streamContract, handlers, { id: 'node' });
 }
 
-function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['storage']>, owners: StreamOwners): Logs {
+function openLogs({ logs, state }: NonNullable<FeatureHost['storage']>, owners: StreamOwners): Logs {
   // A part of the disk is reserved, and ordinary writes may not use it. Let a stream whose retention was just lowered
   // use it: on a full disk, the stream must store its new definition before it can delete records.
   state.usesReserve = owners.usesReserve;
-  return owners.wrap(reportDrops(logs, healthOf(host)));
+  return owners.wrap(logs);
 }
 
 /**

@@ -87,7 +87,7 @@ describe('the transfer from an edge to its hub', () => {
     await pair.stop();
   });
 
-  it('leaves a gap at the hub for records that the full disk of the edge has lost @slow', async () => {
+  it('loses no records that the edge has not sent when its disk is full @slow', async () => {
     const metrics = new ProcessMetrics();
     const pair = new EdgePair(64, { edgeNode: { metrics } });
     await pair.start();
@@ -107,12 +107,9 @@ describe('the transfer from an edge to its hub', () => {
     await pair.cluster.pass(60_000);
     await pair.startHub();
     await pair.cluster.pass(30_000);
-    const values = (await pair.values('hub', 'all')).filter((value) => typeof value !== 'string' || value.length < 50);
-    const lost = values.indexOf('gap: not-recorded');
-    assert.equal(values[0], 'first');
-    assert.equal(lost, 1);
-    assert.equal(values.at(-1), 29);
-    assert.ok(read(metrics, 'scalebus_edge_lost_total') > 0);
+    const values = (await pair.values('hub', 'all')).filter((value) => typeof value === 'number' || value === 'first');
+    assert.deepEqual(values, ['first', ...Array.from({ length: 30 }, (_, part) => part)]);
+    assert.equal(read(metrics, 'scalebus_edge_lost_total'), 0);
     await pair.stop();
   });
 });

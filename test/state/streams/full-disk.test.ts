@@ -46,18 +46,6 @@ describe('a stream on a disk with faults', () => {
     await cluster.settle(cluster.stop('a'), 60_000);
   });
 
-  it('deletes nothing for a full disk with replication, also if the stream itself has `copies: 1` @slow', async () => {
-    const cluster = new SimCluster(54, ['a']);
-    const { streams } = await cluster.settle(cluster.start('a', withReplication(['a'])));
-    const stream = await cluster.settle(streams.define('log', { copies: 1, retention: { bytes: '2MB' } }));
-    for (let count = 0; count < 20; count += 1) await cluster.settle(stream.append(new Uint8Array(50_000)));
-    const { faults, names } = cluster.disk('a');
-    faults.totalBytes = names.usedBytes;
-    await cluster.pass(60_000);
-    await assert.rejects(cluster.settle(stream.append(new Uint8Array(50_000))), { code: 'disk-full' });
-    assert.equal((await readAll(cluster, 'a', 'log'))[0].length, 20);
-  });
-
   it('does not treat an id as stored if the disk rejected its record', async () => {
     const cluster = new SimCluster(52, ['a']);
     await cluster.settle(cluster.start('a', data), 60_000);
@@ -99,6 +87,46 @@ describe('a stream on a disk with faults', () => {
     for (const name of ['edge', 'hub']) await cluster.settle(cluster.stop(name), 60_000);
   });
 });
+
+for (const [kind, options] of [
+  ['without', data],
+  ['with', withReplication(['a'])],
+] as const) {
+  describe(`a stream on the full disk of a node ${kind} \`copies\``, () => {
+    const record = new Uint8Array(300_000);
+
+    async function start() {
+      const cluster = new SimCluster(54, ['a']);
+      const { streams } = await cluster.settle(cluster.start('a', options));
+      const stream = await cluster.settle(streams.define('log', { copies: 1, retention: { bytes: '10MB' } }));
+      const other = await cluster.settle(streams.define('other', { copies: 1 }));
+      for (let count = 0; count < 30; count += 1) await cluster.settle(stream.append(record));
+      fillDisk(cluster, 'a');
+      await cluster.pass(30_000);
+      await assert.rejects(cluster.settle(stream.append(record)), { code: 'disk-full' });
+      return { cluster, streams, stream, other };
+    }
+
+    it('refuses appends, and deletes nothing', async () => {
+      const { cluster } = await start();
+      assert.equal((await readAll(cluster, 'a', 'log'))[0].length, 30);
+    });
+
+    it('accepts appends again after its retention is lowered', async () => {
+      const { cluster, streams, stream } = await start();
+      await cluster.settle(streams.update('log', { retention: { events: 1 } }));
+      await cluster.pass(15_000);
+      await cluster.settle(stream.append(record));
+    });
+
+    it('frees the disk for other streams when it is removed', async () => {
+      const { cluster, streams, other } = await start();
+      await cluster.settle(streams.remove('log'));
+      await cluster.pass(15_000);
+      await cluster.settle(other.append(record));
+    });
+  });
+}
 
 describe('an append to a replicated stream whose leader has a full disk @slow', () => {
   const names = ['a', 'b', 'c'];

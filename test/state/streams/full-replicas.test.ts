@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/node-health.ts';
 import { healthyDisk } from '../../../src/testing/sim-disk.ts';
 import type { StreamSettings } from '../../../src/state/streams/api.ts';
 import { ReplicaCluster } from './replica-cluster.ts';
@@ -7,15 +6,14 @@ import { ReplicaCluster } from './replica-cluster.ts';
 const count = 12;
 let nodes: ReplicaCluster;
 
-/** Node a is the leader of a stream with `drop-oldest`, which has several files and is below its retention. */
-async function begin(names: readonly string[], settings: StreamSettings = {}): Promise<void> {
+/** Node a is the leader of a stream that has several files and is below its retention. */
+async function begin(names: readonly string[], settings: StreamSettings = {}, recordBytes = 8000): Promise<void> {
   nodes = new ReplicaCluster(['a', 'b', 'c']);
   await nodes.start(...names);
-  await nodes.define('a', { copies: 2, retention: { bytes: 200_000 }, ...settings });
-  for (let index = 0; index < count; index += 1) await appendLarge('a');
+  await nodes.define('a', { copies: 2, retention: { bytes: 25 * recordBytes }, ...settings });
+  const record = new Uint8Array(recordBytes);
+  for (let index = 0; index < count; index += 1) await nodes.use('a', (stream) => stream.append(record));
 }
-
-const appendLarge = (node: string) => nodes.use(node, (stream) => stream.append(new Uint8Array(8000)));
 
 /** Leaves a share of the disk free. Below 0.05 it is nearly full, and below 0.02 it refuses records. */
 function fill(node: string, freeShare: number): void {
@@ -32,13 +30,7 @@ async function assertWhole(node: string): Promise<void> {
   assert.deepEqual([(await nodes.info(node)).first, values.length], [1, count]);
 }
 
-function hasLost(node: string): boolean {
-  return healthOf(nodes.cluster.node(node))
-    .listRaisedWarnings()
-    .some(({ kind }) => kind === 'lost');
-}
-
-describe('a replicated stream with drop-oldest', () => {
+describe('a replicated stream on full disks, on nodes without `copies`', () => {
   afterEach(() => nodes.killAll());
 
   for (const freeShare of [0.04, 0]) {
@@ -67,47 +59,54 @@ describe('a replicated stream with drop-oldest', () => {
 
   it('moves its leader to the one of two followers that has space @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3 });
-    for (const name of ['a', 'b']) fill(name, 0.045);
+    for (const name of ['a', 'b']) fill(name, 0.01);
+    await nodes.cluster.pass(6000);
+    await nodes.append('c', 'later');
     await nodes.cluster.pass(20_000);
     assert.equal((await nodes.info('c')).home, 'c');
-    await assertWhole('c');
+    assert.equal((await nodes.read('c')).length, count + 1);
   });
 
-  it('keeps its records while the follower that has space restarts @slow', async () => {
-    await begin(['a', 'b']);
-    await nodes.stop('b');
-    fill('a', 0.04);
-    await nodes.cluster.pass(30_000);
-    await assertWhole('a');
-  });
-
-  it('drops records when the disk is full and the follower is down @slow', async () => {
+  it('refuses appends and keeps its records while the follower is down @slow', async () => {
     await begin(['a', 'b']);
     await nodes.stop('b');
     fill('a', 0.01);
     await nodes.cluster.pass(20_000);
-    assert.deepEqual([hasLost('a'), (await nodes.append('a', 'later')).copies], [true, 1]);
+    await assert.rejects(nodes.append('a', 'refused'), { code: 'disk-full' });
+    await assertWhole('a');
   });
 
-  it('drops records on both replicas when neither has space, and keeps its leader @slow', async () => {
-    await begin(['a', 'b']);
-    for (const name of ['a', 'b']) fill(name, 0.04);
-    for (let round = 0; round < 6; round += 1) {
-      await nodes.cluster.pass(20_000);
-      assert.deepEqual(
-        [(await nodes.append('b', `${round}`.repeat(2000))).copies, (await nodes.info('b')).home],
-        [2, 'a'],
-      );
-    }
-    assert.deepEqual([hasLost('a'), hasLost('b')], [true, true]);
-  });
-
-  it('gets a leader again when all its replicas start with a full disk @slow', async () => {
-    await begin(['a', 'b']);
-    await nodes.stop('a', 'b');
-    for (const name of ['a', 'b']) fill(name, 0.01);
-    await nodes.start('a', 'b');
-    await nodes.cluster.pass(60_000);
+  it('keeps its records when no replica has space, until its retention is lowered @slow', async () => {
+    // The reserve is a share of the disk, so the disk must be large enough for it to hold the new definition.
+    await begin(['a', 'b'], {}, 500_000);
+    for (const name of ['a', 'b']) fill(name, 0.015);
+    await nodes.cluster.pass(20_000);
+    await assert.rejects(nodes.append('b', 'refused'), { code: 'disk-full' });
+    await assertWhole('b');
+    await nodes.cluster.settle(nodes.cluster.node('b').streams.update('jobs', { retention: { events: 1 } }));
+    await nodes.cluster.pass(30_000);
     assert.equal((await nodes.append('b', 'later')).copies, 2);
+  });
+
+  describe('after all its replicas have started with a full disk @slow', () => {
+    beforeEach(async () => {
+      await begin(['a', 'b']);
+      await nodes.stop('a', 'b');
+      for (const name of ['a', 'b']) fill(name, 0.01);
+      await nodes.start('a', 'b');
+      await nodes.cluster.pass(60_000);
+    });
+
+    it('has all its records when there is space again', async () => {
+      for (const name of ['a', 'b']) free(name);
+      await nodes.cluster.pass(30_000);
+      await assertWhole('b');
+    });
+
+    it('can be removed', async () => {
+      await nodes.cluster.settle(nodes.cluster.node('b').streams.remove('jobs'));
+      await nodes.cluster.pass(30_000);
+      assert.deepEqual(nodes.holders(), []);
+    });
   });
 });

@@ -234,13 +234,13 @@ describe('a node with streams under transient faults', () => {
   });
 
   for (const strict of [true, false]) {
-    it(`${strict ? 'keeps' : 'reports'} the oldest records at risk on a nearly full disk, with strict: ${strict} @slow`, async () => {
+    it(`keeps the oldest records on a nearly full disk, with strict: ${strict} @slow`, async () => {
       const orders = await begin(['a', 'b'], { strict, retention: { bytes: 400_000 } });
       for (let count = 0; count < 15; count += 1) await cluster.settle(orders.append(new Uint8Array(20_000)));
       const free = await fill('a', 0.04);
       await free();
       const { first } = await cluster.settle(orders.info());
-      assert.deepEqual([first === 1, concerns('a')], strict ? [true, []] : [false, ['lost: stream orders']]);
+      assert.deepEqual([first, concerns('a')], [1, []]);
       for (let count = 0; count < 15; count += 1) await cluster.settle(orders.append(new Uint8Array(20_000)));
       await cluster.pass(6000);
       assert.notEqual((await cluster.settle(orders.info())).first, 1);

@@ -335,23 +335,6 @@ describe('the replicas of a replicated stream', () => {
     assert.deepEqual(new Set(await cluster.settle(Promise.all(defining))), new Set([1, 2, 3]));
   });
 
-  it('keep on the follower what the leader deleted for its full disk while the follower was down @slow', async () => {
-    const large = Array.from({ length: 12 }, () => new Uint8Array(8000));
-    await begin({ copies: 2, retention: { bytes: 200_000 } }, large);
-    const { faults } = cluster.disk('a');
-    const { totalBytes } = faults;
-    await stop('b');
-    faults.totalBytes = Math.ceil(cluster.disk('a').names.usedBytes * 1.01);
-    await cluster.pass(20_000);
-    faults.totalBytes = totalBytes;
-    await start('b');
-    await cluster.pass(20_000);
-    assert.ok(((await info('a')).first ?? 0) > 1);
-    await stop('a');
-    await cluster.pass(1000);
-    assert.equal((await info('b')).first, 1);
-  });
-
   for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }]) {
     for (const strict of [false, true]) {
       it(`fail over from a leader whose disk has ${JSON.stringify(fault)}, with strict: ${strict}`, async () => {

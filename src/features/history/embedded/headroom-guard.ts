@@ -27,7 +27,7 @@ const deletionWaitsMs = [50, 250, 700];
  * out of space halfway would therefore occupy the disk for a long time, so all work checks for space before it starts.
  *
  * A disk has two fill levels:
- * - `short`: other streams start to drop records. A compaction job must stay below it, and claims (reserves) its space
+ * - `short`: little is left for other streams. A compaction job must stay below it, and claims (reserves) its space
  *   in advance.
  * - `full`: recording stops. Work that frees more than it writes may go up to this level.
  */

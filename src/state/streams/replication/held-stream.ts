@@ -26,12 +26,6 @@ import { keepFileReserve } from './keep-file-reserve.ts';
 import { createPlaceholder, type SequenceRange } from './corruption.ts';
 import { type Repair, Repairs } from './repairs.ts';
 
-/**
- * After it has dropped records for a full disk, a node may lead the stream again once it has this much free space (1
- * GiB), or half the stream's size if that is less.
- */
-const sufficientFreeBytes = 0x4000_0000;
-
 /** The row that a node stores for each replicated stream. */
 export interface HeldRow extends StreamMetadata {
   readonly format: 2;
@@ -104,15 +98,15 @@ export function rowChangesForDefinition(
  * - A follower stores a term before the records of that term.
  * - A replica that has lost files gets a new id (`holder`) before it follows again.
  * - A truncation first removes the repairs of the truncated records.
- * - To free disk space, a follower deletes only records that its leader has deleted.
+ * - A follower's retention deletes only records that its leader has deleted.
  */
 export class HeldStream {
   /** Random id of this run of the replica, which lasts from its start to its stop. */
   readonly run: string;
   /**
    * On the leader: the records before this sequence were deleted with `Log.trim` because nobody needs them any more, so
-   * followers may delete them too. It does not advance when the leader deletes records for its retention limits or a
-   * full disk, because each follower applies the limits itself, and its disk may have space.
+   * followers may delete them too. It does not advance when the leader deletes records for its retention limits,
+   * because each follower applies the limits itself.
    */
   trimmedBefore = 0;
   /**
@@ -140,9 +134,6 @@ export class HeldStream {
   #missingFrom: number | undefined;
   /** `Log.tailHoleAt`, until this node leads or follows. It survives a reopening. */
   #tailHoleAt: number | undefined;
-  readonly #mayDropUnilaterally: (isFull: boolean) => boolean;
-  /** The leader's oldest sequence, as of its last update. */
-  #leaderFirst = 0;
   /**
    * The grace period of the leader's log, as of its last update: the earlier retention limits, which still apply on
    * disk after they were lowered.
@@ -150,18 +141,11 @@ export class HeldStream {
   #leaderGrace: LogGrace | undefined;
   /** The argument of the last `keepFrom`. It survives a reopening. */
   #retainedFrom = 0;
-  /** True from dropping records for a full disk until `checkSpace` succeeds. */
-  #hasDroppedForSpace = false;
 
-  /**
-   * `mayDropUnilaterally` decides whether a nearly full disk may drop records without a leader on another node having
-   * deleted them first. That is the case to decide while this node is the leader, or the stream has none.
-   */
-  constructor(row: HeldRow, parts: ReplicationParts, mayDropUnilaterally: (isFull: boolean) => boolean) {
+  constructor(row: HeldRow, parts: ReplicationParts) {
     this.run = parts.newId();
     this.#row = row;
     this.#parts = parts;
-    this.#mayDropUnilaterally = mayDropUnilaterally;
   }
 
   get row(): HeldRow {
@@ -226,8 +210,7 @@ export class HeldStream {
     if (this.#log !== undefined) return;
     const { stream, definition } = this.#row;
     this.#log = await this.#parts.logs.open(logName(stream), {
-      ...toLogOptions(definition, this.#parts.replicationOption !== undefined),
-      mayDrop: (next, isFull) => this.#mayDrop(next, isFull),
+      ...toLogOptions(definition),
       findGrace: () => this.#leaderGrace,
     });
     const log = this.#log;
@@ -313,18 +296,14 @@ export class HeldStream {
     if (this.#missingFrom === missingFrom) this.#missingFrom = undefined;
   }
 
-  /** Rejects with `disk-full` if this node would have to delete records as the leader. */
+  /** Rejects with `disk-full` if the disk is nearly full, so that this node should not become the leader. */
   async checkSpace(): Promise<void> {
     const { readHeadroom, self } = this.#parts;
     const headroom = await readHeadroom?.();
-    // After a drop, require more space than one deleted file frees. Otherwise two full replicas would hand the stream
-    // back and forth.
-    const neededBytes = this.#hasDroppedForSpace ? Math.min(this.log.bytes / 2, sufficientFreeBytes) : 0;
     // `untilShortBytes` is the space left before the disk counts as nearly full.
-    if (headroom !== undefined && headroom.untilShortBytes < neededBytes) {
+    if (headroom !== undefined && headroom.untilShortBytes < 0) {
       throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
     }
-    this.#hasDroppedForSpace = false;
   }
 
   /**
@@ -349,7 +328,6 @@ export class HeldStream {
     this.#retentionHold = undefined;
     this.#writer?.releaseIndexes();
     this.#writer = undefined;
-    this.#leaderFirst = 0;
     this.#leaderGrace = undefined;
     const results = await Promise.allSettled([log?.close(), repairs?.close()]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
@@ -449,9 +427,7 @@ export class HeldStream {
 
   /** Stores an update from the leader. With `isFirst`, its consumers and positions replace the local ones. */
   apply(update: ReplicationUpdate, isFirst: boolean): Promise<void> {
-    // Set these before writing. A full disk refuses the update until it has made space, and `#mayDrop` needs the
-    // leader's first sequence to let it drop records.
-    this.#leaderFirst = update.first;
+    // Do this before writing, because a full disk refuses the update until a lowered retention has made space.
     this.#leaderGrace = update.grace;
     if (this.#isShrinking) this.keepFrom(update.first);
     // Uploaded files are stored as streams. A new replica of one must leave a reserve of disk space free.
@@ -487,8 +463,8 @@ export class HeldStream {
     }
     await (changes.length > 0 ? Promise.all([this.log.stored(), store.stored()]) : this.log.stored());
     this.keepFrom(first);
-    // `trim` also applies the stream's limits to the local files. Records that the leader deleted only for its own full
-    // disk stay here.
+    // `trim` also applies the stream's limits to the local files. Records that a leader of 0.4.0 deleted only for its
+    // own full disk stay here.
     if (first > this.log.first) this.log.trim(released);
   }
 
@@ -520,16 +496,6 @@ export class HeldStream {
     return followersOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
   }
 
-  /**
-   * Decides whether a nearly full disk may drop the records before `next`. A follower drops only what its leader has
-   * deleted. Otherwise readers would lose those records when it takes over.
-   */
-  #mayDrop(next: number, isFull: boolean): boolean {
-    const mayDrop = next <= this.#leaderFirst || this.#mayDropUnilaterally(isFull);
-    this.#hasDroppedForSpace ||= mayDrop;
-    return mayDrop;
-  }
-
   #attachLog(log: Log): void {
     this.#repairs = new Repairs(this, log, this.#parts);
     this.#retentionHold?.release();
@@ -553,8 +519,8 @@ export class HeldStream {
   }
 
   /**
-   * True if this follower has records that the leader has deleted only because of its own full disk: the stream has no
-   * retention limits, and the leader has not trimmed them (`released`).
+   * True if this follower has records that a leader of 0.4.0 has deleted only because of its own full disk: the stream
+   * has no retention limits, and the leader has not trimmed them (`released`).
    */
   #hasOlderRecordsToKeep(released: number): boolean {
     const { ageMs, bytes, events } = this.#row.definition.retention ?? {};

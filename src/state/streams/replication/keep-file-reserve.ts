@@ -8,8 +8,7 @@ import type { ReplicationUpdate } from './replication-peer.ts';
  * store `batches` on a new replica, or rejects with `disk-full` if that would use the reserve of disk space that files
  * must leave free.
  *
- * An upload checks the space only on the replicas that the file has at that time. And unlike other streams, a file
- * never drops records to make space.
+ * An upload checks the space only on the replicas that the file has at that time.
  */
 export async function keepFileReserve(
   { readHeadroom, self, arrivingFiles }: ReplicationParts,

@@ -10,14 +10,15 @@ import { ConfirmedState } from './confirmed-state.ts';
 import type { ReplicationParts } from './replication-context.ts';
 import type { MergeOffer } from './replication-peer.ts';
 import { ReplicaSet } from './replica-set.ts';
-import { DiskMonitor } from './disk-monitor.ts';
+import { DiskMonitor, isDiskFull } from './disk-monitor.ts';
 import type { HeldStream } from './held-stream.ts';
 import { OwnLog } from './own-log.ts';
 import { handOverRecording, type Standby } from './recording-handover.ts';
-import { SpaceSearch } from './space-search.ts';
 import { StreamMerger } from './stream-merger.ts';
 import type { StrictEntry } from './strict-entry.ts';
 
+/** For this time, all appends that a full disk refuses share one query of the followers. */
+const spaceQueryMs = 500;
 /**
  * How long a `StreamMerger` stays in memory after its last use. It indexes the stream's records, to find those of a
  * returning replica that are missing here.
@@ -48,8 +49,6 @@ const markIntervalMs = 5000;
 export class ReplicatedLeader {
   readonly confirmations: Confirmations;
   readonly replicaSet: ReplicaSet;
-  /** Searches for a follower with more free space while the local disk is nearly full. */
-  readonly spaceSearch: SpaceSearch;
   /** This node's storage of the stream. Its `row` has the stored metadata. */
   readonly #held: HeldStream;
   readonly #parts: ReplicationParts;
@@ -70,6 +69,8 @@ export class ReplicatedLeader {
   #hasStartFailed = false;
   /** A follower that could store a change while the local disk was full or hanging. */
   #healthyFollower: string | undefined;
+  /** The latest query of the followers for free space. */
+  #spaceQuery: { readonly atMs: number; readonly results: Promise<readonly boolean[]> } | undefined;
   /** The term and followers last announced in the directory, as JSON, so that an unchanged claim is not repeated. */
   #lastAnnounced = '';
 
@@ -81,10 +82,6 @@ export class ReplicatedLeader {
     this.#state = new ConfirmedState(parts.store, this.confirmations, this.#diskMonitor);
     const leader = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
     this.replicaSet = new ReplicaSet({ ...leader, onChange: () => this.#announce() }, parts);
-    this.spaceSearch = new SpaceSearch(held, parts, () => ({
-      complete: this.replicaSet.inSync.names,
-      electable: this.#findSuccessorsForBadDisk(),
-    }));
     this.#registryCheckedAtMs = parts.clock.now();
     this.#confirmedSavedAtMs = parts.clock.now();
   }
@@ -143,7 +140,7 @@ export class ReplicatedLeader {
       inSyncFollowers: () => this.replicaSet.inSync.names,
       isStranded: () => this.replicaSet.policy.isStranded,
       checkLeader: () => this.replicaSet.inSync.checkLeader(),
-      hasSuccessorForFullDisk: () => this.spaceSearch.hasSuccessorForFullDisk(),
+      hasSuccessorForFullDisk: () => this.#hasSuccessorForFullDisk(),
       isImpaired: () =>
         this.replicaSet.inSync.state === 'stale' ||
         this.#diskMonitor.isHanging ||
@@ -206,18 +203,12 @@ export class ReplicatedLeader {
   async prepareHandover(): Promise<string | undefined> {
     const nextLeader = this.#nextLeader;
     const { isDeposed } = this.replicaSet.inSync;
-    const { self, directory, logger } = this.#parts;
+    const { self, directory } = this.#parts;
     const { stream } = this.#held.row;
     if (nextLeader === undefined || isDeposed || this.mustHandOver || directory.find(stream)?.home !== self) {
       return undefined;
     }
-    if (nextLeader === this.spaceSearch.target) {
-      logger.warn('the disk is nearly full, so a stream moves to a replica that has free space', {
-        stream,
-        copy: nextLeader,
-      });
-      await this.handOverRecording(nextLeader);
-    } else if (nextLeader === this.replicaSet.policy.handoverTarget) await this.handOverRecording(nextLeader);
+    if (nextLeader === this.replicaSet.policy.handoverTarget) await this.handOverRecording(nextLeader);
     await this.drain(this.#movedError());
     return nextLeader;
   }
@@ -276,12 +267,9 @@ export class ReplicatedLeader {
     if (term !== undefined) await this.#held.save({ confirmed: { term, next } });
   }
 
-  /**
-   * The follower to hand over to, by the most urgent reason: disk space, work that needs the leader, and then speed or
-   * balance.
-   */
+  /** The follower to hand over to, by the most urgent reason: work that needs the leader, and then speed or balance. */
   get #nextLeader(): string | undefined {
-    return this.spaceSearch.target ?? this.replicaSet.policy.preferredLeader ?? this.replicaSet.policy.handoverTarget;
+    return this.replicaSet.policy.preferredLeader ?? this.replicaSet.policy.handoverTarget;
   }
 
   /**
@@ -316,6 +304,28 @@ export class ReplicatedLeader {
     }
     this.#diskMonitor.reset();
     this.#isProbingFollowers = false;
+  }
+
+  /** True if the local disk is full, and a follower with free space can take over. */
+  async #hasSuccessorForFullDisk(): Promise<boolean> {
+    if (!(await isDiskFull(this.#parts.readHeadroom))) return false;
+    const nowMs = this.#parts.clock.now();
+    if (this.#spaceQuery === undefined || nowMs - this.#spaceQuery.atMs >= spaceQueryMs) {
+      const queries = this.#findSuccessorsForBadDisk().map((name) => this.#hasSpace(name));
+      this.#spaceQuery = { atMs: nowMs, results: Promise.all(queries) };
+    }
+    return (await this.#spaceQuery.results).includes(true);
+  }
+
+  async #hasSpace(node: string): Promise<boolean> {
+    const { stream, id } = this.#held.row;
+    try {
+      await this.#parts.peer(node).tryDisk({ stream, id, needsRoom: true });
+      return true;
+    } catch (error) {
+      this.#parts.logger.debug('a stream cannot move to its replica', { stream, error });
+      return false;
+    }
   }
 
   /**

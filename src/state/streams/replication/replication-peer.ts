@@ -139,7 +139,7 @@ export interface ReplicationUpdate {
   readonly first: number;
   /**
    * The follower may delete the records before this sequence. It is below `first` if records are hidden, or if the
-   * leader has deleted records only because of its limits or a full disk.
+   * leader has deleted records only because of its limits.
    */
   readonly released: number;
   /** The grace period of the leader's log, which the follower's view of the resources may not show yet. */

@@ -38,10 +38,7 @@ import { discardTail } from './tail.ts';
 const partnerWaitMs = 10_000;
 /** How long a replica of a strict stream that has all confirmed records still defers to another replica. */
 const deferMs = 2000;
-/**
- * How long a replica waits for another one to start leading, after that one has written its name to the registry. It is
- * shorter than the time after which `#mayDrop` lets a replica without a leader drop records.
- */
+/** How long a replica waits for another one to start leading, after that one has written its name to the registry. */
 const registeredLeaderWaitMs = 15_000;
 
 /**
@@ -123,7 +120,7 @@ export class StreamReplica {
   #lastLoggedReason = '';
 
   constructor(row: HeldRow, parts: ReplicationParts, removed: RemovedStreams, onDeleted: () => void) {
-    this.#held = new HeldStream(row, parts, (isFull) => this.#mayDrop(isFull));
+    this.#held = new HeldStream(row, parts);
     this.backgroundCheck = new BackgroundCheck(this.#held, parts);
     this.#successorCheck = new SuccessorCheck(this.#held, parts);
     this.#parts = parts;
@@ -535,16 +532,6 @@ export class StreamReplica {
    */
   async #hasLeaderMissedStrict({ definition }: StreamPlace): Promise<boolean> {
     return definition.strict !== true && (await this.#entryIfStrict?.isListed(this.row)) === true;
-  }
-
-  /**
-   * Decides whether a nearly full disk may drop records. Without a leader, a replica with free space takes over within
-   * `partnerWaitMs`. If none does, only dropping records gives the stream a leader again.
-   */
-  #mayDrop(isFull: boolean): boolean {
-    // `vacantMs` is `-Infinity` while the stream has a leader.
-    const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
-    return this.#leader?.spaceSearch.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
   }
 
   /** Clears the state that applies only while the stream has no leader. */

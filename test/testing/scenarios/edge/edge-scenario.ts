@@ -66,7 +66,7 @@ class EdgeRun {
 
   async #defineHubStream(): Promise<void> {
     const sources = [{ edge: '*', stream: 'readings' }];
-    const stream = await this.#run.cluster.node('h1').streams.define('all', { sources, whenFull: 'refuse' });
+    const stream = await this.#run.cluster.node('h1').streams.define('all', { sources });
     this.#follow(stream).catch((error: unknown) => {
       if (!this.#isStopping) this.#run.violations.push(`following the hub: ${String(error)}`);
     });
@@ -118,9 +118,6 @@ class EdgeRun {
   }
 
   #fillDisk(name: string): void {
-    // Skip an edge that would drop records on a full disk, because the hub could then never get them. Only edges have a
-    // checker.
-    if (this.#checkers.has(name) && this.#whenFull !== 'refuse') return;
     this.#run.count('fullDisks');
     const { faults, names } = this.#run.cluster.disk(name);
     faults.totalBytes = names.usedBytes + this.#run.random.below(300);
@@ -128,14 +125,6 @@ class EdgeRun {
 
   #makeSpace(name: string): void {
     this.#run.cluster.disk(name).faults.totalBytes = healthyDisk().totalBytes;
-  }
-
-  /**
-   * The `whenFull` policy of the edges. `drop-oldest` may delete records that the hub does not have yet, but with a
-   * limit on the event count, `refuse` would refuse most records.
-   */
-  get #whenFull(): 'refuse' | 'drop-oldest' {
-    return this.#retention.events === undefined ? 'refuse' : 'drop-oldest';
   }
 
   /** Appends without waiting, so that concurrent faults decide which appends are acknowledged. */
@@ -146,7 +135,6 @@ class EdgeRun {
     const appendAll = async (): Promise<void> => {
       const stream: EventStream = await streams.define('readings', {
         retention: this.#retention,
-        whenFull: this.#whenFull,
       });
       for (let index = 0; index < count; index += 1) {
         const number = checker.next();

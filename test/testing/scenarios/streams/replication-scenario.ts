@@ -65,12 +65,6 @@ const plans: readonly Plan[] = [
 const edgeKey = 'the secret key of the edge';
 /** Makes the cluster's stream receive the records of the stream `jobs` of every edge. */
 const sources = [{ edge: '*', stream: 'jobs' }];
-/**
- * The settings that the stream always has in the plans with overlapping faults. Under the default `whenFull:
- * 'drop-oldest'`, a leader whose disk is full may delete acknowledged records while its follower is down, and the
- * checker would report them as lost. The other plans never combine those two faults, so they keep the default.
- */
-const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const recoveryMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retry: { attempts: 1000, backoffMs: 100, backoffMaxMs: 1000 } } as const;
 
@@ -145,9 +139,8 @@ class ReplicationRun {
   async #setUp(): Promise<void> {
     const { cluster } = this.#chaos;
     await this.#healAndStartNodes();
-    const { settings, concurrentLosses } = this.#plan;
-    const fixed = concurrentLosses === undefined ? fixedSettings : { sources };
-    await cluster.settle(cluster.node('a').streams.define('jobs', { ...settings, ...fixed }));
+    const { settings } = this.#plan;
+    await cluster.settle(cluster.node('a').streams.define('jobs', { ...settings, sources }));
     const edge = { hub: this.#names.map((name) => `${name}:7700`), key: edgeKey };
     await cluster.settle(cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge }));
     await cluster.settle(cluster.node('edge').streams.define('jobs', { retention: { untilAcknowledged: true } }));
@@ -295,7 +288,7 @@ class ReplicationRun {
     if (!cluster.running.includes(name)) return;
     cluster
       .node(name)
-      .streams.update('jobs', { ...settings, ...fixedSettings })
+      .streams.update('jobs', { ...settings, sources })
       .then(
         () => this.#chaos.count('changes'),
         (error: unknown) => this.#recordFailure(error),

@@ -6,8 +6,8 @@ export interface NodeHeadroom extends DiskHeadroom {
 }
 
 /**
- * The disk fill level that compaction must stay below. At `short`, other streams drop records, and at `full`, recording
- * stops.
+ * The disk fill level that compaction must stay below. At `short`, little is left for other streams, and at `full`,
+ * recording stops.
  */
 export type FillLevel = 'short' | 'full';
 
