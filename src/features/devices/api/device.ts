@@ -53,8 +53,22 @@ export interface ResumableClient {
   resumeDevice(origin: DeviceOrigin): void;
 }
 
-/** What a transport needs from the gateway to move a client to another node. */
+/** The messages that a transport without acknowledgements has received from one client, and must not lose. */
+export interface ClientBacklog {
+  /** Higher for a client that has connected to this process later. */
+  readonly sequence: number;
+  /** Resolves when the messages that have arrived so far are handled. Undefined if there is nothing to wait for. */
+  whenHandled(): Promise<void> | undefined;
+  /** Drops the messages, and closes the client. */
+  discard(reason: DisconnectReason): void;
+}
+
+/** What a transport needs from the gateway to move a client to another node, or to deliver its backlog. */
 export interface ClientInbox {
+  /** True if the gateway refuses all further messages of the client. */
+  readonly isClosed: boolean;
+  /** The connection has ended, but messages that it has brought are still to be handled. */
+  onEnded(): void;
   /** Whether a command waits for a reply of the client. */
   readonly awaitsReply: boolean;
   /** Brings a device online that the client had when the cluster ended its previous connection. */
@@ -96,6 +110,8 @@ export interface DeviceClient {
   readonly takesCommands?: boolean | undefined;
   /** What the login has learned about the client's secret, such as when it was issued. */
   readonly pass?: LoginPass | undefined;
+  /** @internal Set if the transport queues messages, which it still delivers after the connection has ended. */
+  readonly backlog?: ClientBacklog | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
   /**

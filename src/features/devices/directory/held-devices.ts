@@ -79,10 +79,10 @@ const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported
  */
 const backdateUs = 1_000_000;
 /**
- * The same for a session that a queued message opens after its connection has ended. It must lose to the device's next
- * connection, which may have begun at any time while the message waited.
+ * The same for a session that a queued message opens after its connection has ended. It must lose to every live
+ * connection, however old that is, so this is a year.
  */
-const endedBackdateUs = 60_000_000;
+export const endedBackdateUs = 365 * 86_400_000_000;
 
 /** Time within which the record's owner is expected to respond to the first claim of a connection. */
 const firstResponseMs = 5000;

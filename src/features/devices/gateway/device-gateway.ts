@@ -55,6 +55,8 @@ import { ClientCharges } from './client-charges.ts';
 const repliesMsMax = 10_000;
 /** Maximum wait for the replies to the last commands. It is short, because no device gets a command meanwhile. */
 const lastRepliesMsMax = 2000;
+/** Maximum wait of a stopping gateway for the backlogs of its clients. */
+const backlogsMsMax = 5000;
 
 /** The origin of a message: its client, and also its device if the caller knows it. */
 interface Sender {
@@ -260,11 +262,13 @@ export class DeviceGateway implements Startable {
     const leftMs = this.#lastWaitFromMs + lastRepliesMsMax - this.#deps.clock.now();
     if (this.#isDraining && leftMs > 0) await this.#awaitReplies(leftMs);
     if (this.#started) await this.#deps.component.stop();
+    const backlogs = this.#devices.listBacklogs();
+    if (backlogs.length > 0) await endsInTime(this.#deps.clock, backlogsMsMax, Promise.all(backlogs));
     this.#devices.stop();
   }
 
   #onClient(client: DeviceClient): void {
-    this.#devices.add(client);
+    this.#devices.add(client, this.#deps.clock.wallMs());
     const inbox = new DeviceInbox(this.#inboxDeps, client);
     const cancelExpiry = this.#closeAtLoginExpiry(client);
     // A client that also delivers topics of no device is another broker, which may take commands for many devices.

@@ -30,7 +30,7 @@ import type {
 } from '../api/device.ts';
 import type { ChildCheck, DeviceVerdict } from '../api.ts';
 import type { PublishedMessage } from './device-publisher.ts';
-import { orderKeyOf } from './online-devices.ts';
+import { orderKeyOf, type ReportingDevice } from './online-devices.ts';
 import { handleDirectoryRequest } from './directory-requests.ts';
 import type { InboxDeps } from './inbox-deps.ts';
 import { withPauses } from './reading-lists.ts';
@@ -80,6 +80,8 @@ export class DeviceInbox {
    */
   #waitCount = 0;
   #isClosed = false;
+  /** True once the client has waited before its first takeover; see `#checkForEnd`. */
+  #hasCheckedForEnd = false;
   readonly #connectedAtMs: number;
   /** Applies the client's retained MQTT messages. Created on first use. */
   #retained: RetainedDevices | undefined;
@@ -112,6 +114,10 @@ export class DeviceInbox {
     return this.#waiting.tail !== undefined;
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   get awaitsReply(): boolean {
     const { sessions, commands } = this.#deps;
     return sessions.of(this.#client).some((session) => commands.hasPending(session));
@@ -119,6 +125,10 @@ export class DeviceInbox {
 
   get isRevoked(): boolean {
     return this.#permissions.principal.revoked.cancelled;
+  }
+
+  onEnded(): void {
+    this.#deps.devices.markEnded(this.#client, this.#deps.clock.wallMs());
   }
 
   /**
@@ -135,7 +145,7 @@ export class DeviceInbox {
       end();
       return;
     }
-    this.#deps.devices.markEnded(this.#client, this.#deps.clock.wallMs());
+    this.onEnded();
     void this.#waiting.tail.then(end, end);
   }
 
@@ -461,11 +471,47 @@ export class DeviceInbox {
     );
   }
 
+  /** Publishes an item after what a takeover of its device must wait for. `awaited` is a client already waited for. */
+  #onAdmitted(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, awaited?: DeviceClient): Outcome {
+    if (this.#client.backlog === undefined) return this.#locate(item, message, claim);
+    const session = this.#deps.sessions.find(item.via ?? item.device);
+    if (session?.client === this.#client) return this.#locate(item, message, claim);
+    const isFirst = !this.#hasCheckedForEnd && this.#client.onlineForMs === undefined;
+    const other = session?.client === awaited || !this.allows(item) ? undefined : session;
+    const wait = isFirst ? this.#checkForEnd() : other && this.#awaitBacklog(other, claim);
+    if (wait === undefined) return this.#locate(item, message, claim);
+    this.#waitCount += 1;
+    const cloned = cloneItem(item);
+    const resume = (): Outcome => this.#onAdmitted(cloned, message, claim, isFirst ? undefined : other?.client);
+    return wait.then(() => this.#runInTenantSlice(resume));
+  }
+
+  /**
+   * Lets the node poll its sockets once. If it reads a connection late, the end arrives only after the first frames,
+   * and these must not take the device from its next connection. One pause can end before the poll.
+   */
+  #checkForEnd(): Promise<void> {
+    this.#hasCheckedForEnd = true;
+    return this.#deps.pause().then(this.#deps.pause);
+  }
+
+  /**
+   * Waits for the backlog of the client that has the device, to keep the device's reports in order. A client waits only
+   * for an earlier one, so two clients never wait for each other.
+   */
+  #awaitBacklog(session: DeviceSession, claim: TakeoverClaim): Promise<void> | undefined {
+    const { backlog } = session.client;
+    const isEarlier = backlog !== undefined && backlog.sequence < (this.#client.backlog?.sequence ?? 0);
+    if (!isEarlier || !isTakenBy(claim, session)) return undefined;
+    this.#deps.devices.orderAfter(this.#client, session);
+    return backlog.whenHandled();
+  }
+
   /**
    * Finds out whether a client at another node holds the device, and then publishes the item. Otherwise a client that
    * may not take the device over could do so by connecting to a different node. See `#sessionFor` for `claim`.
    */
-  #onAdmitted(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim): Outcome {
+  #locate(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim): Outcome {
     const { sessions, host } = this.#deps;
     const mayBeElsewhere =
       claim !== 'takes' && item.kind !== 'online' && item.via === undefined && sessions.find(item.device) === undefined;
@@ -484,14 +530,34 @@ export class DeviceInbox {
    * the session, and the item is published without one.
    */
   #onLocated(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, location: VisitResult): Outcome {
-    const { devices, publisher } = this.#deps;
+    const { devices } = this.#deps;
     if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
+    const lostState = devices.describeLostDevice(item.device, this.#client);
+    if (lostState === undefined) return this.#publishItem(item, message, claim, location);
+    if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
+    return this.#checkAndPublish(item, message, undefined, lostState);
+  }
+
+  #publishItem(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, location: VisitResult): Outcome {
+    const { devices } = this.#deps;
     const sessionOrRefusal =
       location === 'elsewhere' ? undefined : this.#sessionFor(item, claim, location, message.topic);
     const session =
       sessionOrRefusal === 'overloaded' && this.#canSkipSession(item.device) ? undefined : sessionOrRefusal;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     if (session !== undefined) this.#onDeviceMessage(session, item);
+    const remoteState = location === 'elsewhere' ? devices.describeRemoteDevice(item.device) : undefined;
+    return this.#checkAndPublish(item, message, session, remoteState);
+  }
+
+  /** Publishes a report or an event. `state` describes the device if there is no `session`. */
+  #checkAndPublish(
+    item: DeviceItem,
+    message: TransportMessage,
+    session: DeviceSession | undefined,
+    state: ReportingDevice | undefined,
+  ): Outcome {
+    const { devices, publisher } = this.#deps;
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
     const checked = publisher.check(this.#withoutSecret(item));
     if (typeof checked === 'string') {
@@ -500,8 +566,7 @@ export class DeviceInbox {
     if (session !== undefined) {
       return publisher.publish(session, devices.describeDevice(session, this.#client), checked, message);
     }
-    const remoteState = location === 'elsewhere' ? devices.describeRemoteDevice(item.device) : undefined;
-    return publisher.publish({ device: item.device, client: this.#client }, remoteState, checked, message);
+    return publisher.publish({ device: item.device, client: this.#client }, state, checked, message);
   }
 
   /** Removes values that reveal the login secret, so that a reader of the history cannot log in as the device. */
@@ -611,6 +676,10 @@ export class DeviceInbox {
     // The permissions of a pooled client can change when its credentials are rechecked.
     if ((!isHeldByClient || this.#client.isPooled === true) && !this.allows(origin)) return 'not-authorized';
     if (isHeldByClient) return session;
+    // A connection that has ended takes a device from no other connection.
+    if (session !== undefined && session.client.onlineForMs === undefined && devices.hasEnded(this.#client)) {
+      return session;
+    }
     if (session !== undefined && !isTakenBy(claim, session) && origin.via === undefined) return session;
     return this.#open(origin, session, where, topic) ?? 'overloaded';
   }

@@ -4,6 +4,7 @@
  * such as the children behind a parent device (`via`). A device is kicked when the cluster disconnects it on purpose,
  * for example because its login was revoked.
  */
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 import { hashText } from '../../../base/hash.ts';
 import { SplitMap } from '../../../base/collections/split-map.ts';
 import type { SenderPace, TopicMemo } from '../../../state/sinks/api.ts';
@@ -69,6 +70,18 @@ export interface OnlineDevice extends ReportingDevice {
   hasReported: boolean;
 }
 
+/** What orders the reports of a client with a backlog, if they are handled after its connection has ended. */
+interface BacklogOrder {
+  /** The directory's version when the client connected, or the connection number of a client that it has waited for. */
+  startVersion: number;
+  hasHadSession: boolean;
+  /** The states of the devices that other clients have taken over from it, by `product/id`. */
+  lostDevices?: BoundedMap<string, ReportingDevice>;
+}
+
+/** The default limit of devices on one client. Reports of a forgotten device are ordered by the client's end. */
+const lostDevicesMax = 1024;
+
 /**
  * The states of the online devices of all gateways, because an MQTT client may report for a device that another gateway
  * of the node carries. The map is sharded by the session's `epoch`, a sequence number, because resizing one large map
@@ -96,6 +109,7 @@ export class OnlineDevices {
   readonly #logins = new WeakMap<DeviceClient, string>();
   /** For each client that has disconnected while messages of it were queued, the directory's version at that time. */
   readonly #endVersions = new WeakMap<DeviceClient, number>();
+  readonly #backlogOrders = new WeakMap<DeviceClient, BacklogOrder>();
   /** Cleanup functions for the registrations that `start` has made. */
   readonly #cleanups: (() => void)[] = [];
 
@@ -121,13 +135,25 @@ export class OnlineDevices {
    * other gateways of the node may go on using.
    */
   stop(): void {
-    for (const client of this.#clients.keys()) this.remove(client, 'stopping');
+    for (const client of this.#clients.keys()) {
+      client.backlog?.discard('stopping');
+      this.remove(client, 'stopping');
+    }
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
   }
 
-  /** Registers a client that has connected. */
-  add(client: DeviceClient): void {
+  /** Returns a promise for each client whose backlog is still being handled. */
+  listBacklogs(): Promise<void>[] {
+    return [...this.#clients.keys()].flatMap(({ backlog }) => backlog?.whenHandled() ?? []);
+  }
+
+  /** Registers a client that has connected at the wall time `nowMs`. */
+  add(client: DeviceClient, nowMs: number): void {
     this.#clients.set(client, true);
+    if (client.backlog !== undefined) {
+      const startVersion = this.#deps.host.localDevices.versions.next(nowMs);
+      this.#backlogOrders.set(client, { startVersion, hasHadSession: false });
+    }
     // An earlier connection with this client id may still have delayed reports, so flush them. A broker has done that
     // on connect. It calls this method only with the client's first message, which is too late.
     if (!this.#deps.isBroker) this.#deps.pace?.hurry(client.clientId);
@@ -141,9 +167,28 @@ export class OnlineDevices {
     this.#logins.set(client, orderKeyOf(device));
   }
 
-  /** Records that a client has disconnected at the wall time `nowMs`, although messages of it are still queued. */
+  /**
+   * Records that a client has disconnected at the wall time `nowMs`, although messages of it are still queued. If its
+   * backlog has not even opened a session, the node may have read it late, so only the start of the connection counts.
+   */
   markEnded(client: DeviceClient, nowMs: number): void {
-    this.#endVersions.set(client, this.#deps.host.localDevices.versions.next(nowMs));
+    if (this.hasEnded(client)) return;
+    const order = this.#backlogOrders.get(client);
+    const { versions } = this.#deps.host.localDevices;
+    this.#endVersions.set(client, order?.hasHadSession === false ? order.startVersion : versions.next(nowMs));
+  }
+
+  hasEnded(client: DeviceClient): boolean {
+    return this.#endVersions.has(client);
+  }
+
+  /** Makes the reports of a client count as newer than those of `session`, whose backlog it waits for. */
+  orderAfter(client: DeviceClient, session: DeviceSession): void {
+    const [connection = 0] = this.describeDevice(session, session.client)?.attached.nextOrder(undefined) ?? [];
+    const order = this.#backlogOrders.get(client);
+    const endVersion = this.#endVersions.get(client);
+    if (order !== undefined) order.startVersion = Math.max(order.startVersion, connection);
+    if (endVersion !== undefined) this.#endVersions.set(client, Math.max(endVersion, connection));
   }
 
   /** Removes a client that has disconnected, and ends the sessions of its devices. */
@@ -172,6 +217,9 @@ export class OnlineDevices {
     const hasCapacity = sessions.find(origin.device) !== undefined || charges.hasCapacityForDevice(client);
     const session = hasCapacity && this.#clients.has(client) ? sessions.open(origin.device, client) : undefined;
     if (session === undefined || this.#states.has(session)) return session;
+    const order = this.#backlogOrders.get(client);
+    if (order !== undefined) order.hasHadSession = true;
+    order?.lostDevices?.delete(orderKeyOf(origin.device));
     this.#deps.counters.online += 1;
     charges.countDevice(session, 1);
     this.#attach(session, origin, yieldsToOthers, topic);
@@ -207,7 +255,25 @@ export class OnlineDevices {
    * device's next connection, so its number is limited to the version at the end.
    */
   describeDevice(session: DeviceSession, sender: DeviceClient): ReportingDevice | undefined {
-    const state = this.find(session);
+    return this.#limitOrder(this.find(session), sender);
+  }
+
+  /**
+   * Returns the state that a device had before it was taken from `sender`, if that client has ended. The rest of its
+   * backlog keeps that connection number, and so is older than the reports of the client that has the device now.
+   */
+  describeLostDevice(device: DeviceRef, sender: DeviceClient): ReportingDevice | undefined {
+    if (!this.hasEnded(sender)) return undefined;
+    return this.#limitOrder(this.#backlogOrders.get(sender)?.lostDevices?.get(orderKeyOf(device)), sender);
+  }
+
+  #rememberLostDevice({ client }: DeviceSession, state: OnlineDevice | undefined): void {
+    const order = this.#backlogOrders.get(client);
+    if (order === undefined || state === undefined) return;
+    (order.lostDevices ??= new BoundedMap(lostDevicesMax)).set(state.orderKey, state);
+  }
+
+  #limitOrder(state: ReportingDevice | undefined, sender: DeviceClient): ReportingDevice | undefined {
     const endVersion = this.#endVersions.get(sender);
     if (state === undefined || endVersion === undefined) return state;
     const attached: ReportingDevice['attached'] = {
@@ -261,6 +327,7 @@ export class OnlineDevices {
     this.#deps.charges.countDevice(event.previous, -1);
     const state = this.#states.get(event.previous);
     if (!this.#states.delete(event.previous)) return;
+    this.#rememberLostDevice(event.previous, state);
     this.#deps.onGone(event.previous);
     this.#disconnectAfterTakeover(event.previous, state?.hasReported === true);
   }
@@ -275,7 +342,7 @@ export class OnlineDevices {
       via,
       onlineForMs: onlineForMs ?? client.onlineForMs,
       yieldsToOtherNode: yieldsToOthers,
-      hasEnded: this.#endVersions.has(client),
+      hasEnded: this.hasEnded(client),
       topic: mayBeServer(client) ? topic : undefined,
       command: (command) => this.#deps.command(session, command),
       answer: onReply,
@@ -313,6 +380,7 @@ export class OnlineDevices {
     if (!sessions.close(session)) return;
     this.#deps.charges.countDevice(session, -1);
     this.#states.delete(session);
+    if (reason === 'moved') this.#rememberLostDevice(session, state);
     onGone(session);
     counters[reason === 'moved' ? 'moved' : 'offline'] += 1;
     state?.attached.close(reason);

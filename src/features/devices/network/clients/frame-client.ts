@@ -1,8 +1,11 @@
 import { bytesToBase64 } from '../../../../base/base64.ts';
 import { ClusterError } from '../../../../base/errors.ts';
 import { textToBytes } from '../../../../base/text.ts';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.ts';
+import { after, type CancelTimer, type MonotonicMs } from '../../../../base/clock.ts';
 import type { PeerCertificate } from '../../../../io/transport/connections.ts';
 import type {
+  ClientBacklog,
   DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
@@ -30,9 +33,16 @@ export interface FrameTransport {
   write(frame: Uint8Array): void;
   /** Pauses or resumes reading, for backpressure. Undefined if the transport has no connection. */
   readonly setReading?: (isReading: boolean) => void;
-  /** Called once. */
+  /** Ends the connection. No frame may follow. Called once. */
   close(reason: DisconnectReason): void;
+  /** Called once, after `close`, when the backlog is gone. Until then, the client counts against `clientsMax`. */
+  readonly onFinished?: (reason: DisconnectReason) => void;
 }
+
+/** Time for which a frame is retried. It covers a restart of a sink's node, and frees the backlog if none returns. */
+const retryMsMax = 300_000;
+const backoff: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
+let lastSequence = 0;
 
 /**
  * A device client on TCP, WebSocket or UDP. The transport passes it frames with `onFrame`, and it delivers them to the
@@ -41,8 +51,12 @@ export interface FrameTransport {
  * Frames wait in a backlog until the client is admitted, while the listener is paused, and while the gateway is still
  * handling the previous frame. A full backlog pauses reading, or drops frames if there is no connection. The client is
  * closed if it sends no acceptable message within `firstMessageMs`, or later becomes idle.
+ *
+ * These transports have no acknowledgement, so a device never sends a frame again. The backlog therefore outlives the
+ * connection, and the gateway gets `onClosed` only after the last frame.
  */
-export class FrameClient implements DeviceClient {
+export class FrameClient implements DeviceClient, ClientBacklog {
+  readonly sequence = (lastSequence += 1);
   readonly clientId: string;
   readonly remote: string;
   user: string | undefined;
@@ -67,8 +81,17 @@ export class FrameClient implements DeviceClient {
   #hasBeenAccepted = false;
   /** A message was accepted since the last `proceed`, so the idle timeout must be reset. */
   #hasNewActivity = false;
+  /** Number of frames that were accepted or finally refused. */
+  #handledCount = 0;
+  /** Callers of `whenHandled`, each with the `#handledCount` that it waits for, in ascending order. */
+  #waiters: { readonly count: number; readonly resolve: () => void }[] | undefined;
+  /** Set while a frame is being retried. */
+  #retry: { readonly attempts: number; readonly untilMs: MonotonicMs; readonly cancel: CancelTimer } | undefined;
+  /** This side has closed the transport. */
+  #isDisconnected = false;
+  /** Nothing more is delivered. */
   #isClosed = false;
-  /** Set when the transport has ended. The client closes once the backlog is delivered. */
+  /** Set when either side has ended the transport. The client closes once the backlog is delivered. */
   #endReason: DisconnectReason | undefined;
 
   constructor(context: ComponentContext, transport: FrameTransport) {
@@ -80,6 +103,10 @@ export class FrameClient implements DeviceClient {
     this.onlineForMs = transport.setReading === undefined ? context.settings.onlineForMs : undefined;
     this.#idle = new IdleTimer(context.clock, () => this.#onIdle());
     this.#idle.reset(context.settings.firstMessageMs);
+  }
+
+  get backlog(): ClientBacklog {
+    return this;
   }
 
   /** Calls the `authenticate` hook, if there is one, and opens the client. */
@@ -100,6 +127,7 @@ export class FrameClient implements DeviceClient {
     this.#context.counters.clients += 1;
     this.#context.counters.accepted += 1;
     accept(this);
+    if (this.#endReason !== undefined) this.#handlers?.inbox?.onEnded();
     this.#isBusy = false;
     this.proceed();
   }
@@ -118,7 +146,7 @@ export class FrameClient implements DeviceClient {
   }
 
   async send(message: TransportMessage): Promise<void> {
-    if (this.#isClosed || this.#endReason !== undefined) {
+    if (this.#endReason !== undefined) {
       throw new ClusterError('unavailable', `${this.remote} has disconnected`);
     }
     const isEncoded = message.isBytes === true && this.#transport.hasDelimiter === true;
@@ -127,16 +155,61 @@ export class FrameClient implements DeviceClient {
     this.#context.counters.sent += 1;
   }
 
+  /** Ends the connection. The backlog is still delivered, unless the gateway would refuse it. */
   close(reason: DisconnectReason): void {
+    const isRefused = reason === 'not-authorized' || this.#handlers?.inbox?.isClosed === true;
+    if (isRefused || this.#handlers === undefined || this.#pendingCount === 0) return this.discard(reason);
+    this.#disconnect(reason);
+    // The gateway closes a client in the middle of a takeover, and must finish that before it gets the next frame.
+    return this.#context.clock.afterTurn(() => this.proceed());
+  }
+
+  discard(reason: DisconnectReason): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#idle.stop();
-    this.#context.reportDrop(this.remote, `its connection has ended: ${reason}`, this.#backlogCount);
+    this.#retry?.cancel();
+    const droppedCount = this.#backlogCount + (this.#retry === undefined ? 0 : 1);
+    this.#context.reportDrop(this.remote, `its connection has ended: ${reason}`, droppedCount);
     this.#backlog.drop(this.#backlog.length);
-    this.#transport.close(reason);
+    this.#disconnect(reason);
+    this.#transport.onFinished?.(reason);
+    this.#resolveWaiters(Infinity);
     if (this.#handlers === undefined) return;
     this.#context.counters.clients -= 1;
     this.#handlers.onClosed(reason);
+  }
+
+  whenHandled(): Promise<void> | undefined {
+    if (this.#isClosed || this.#isPaused || this.#pendingCount === 0) return undefined;
+    const count = this.#handledCount + this.#pendingCount;
+    return new Promise((resolve) => void (this.#waiters ??= []).push({ count, resolve }));
+  }
+
+  #resolveWaiters(handledCount: number): void {
+    while (this.#waiters?.[0] !== undefined && this.#waiters[0].count <= handledCount) this.#waiters.shift()?.resolve();
+  }
+
+  get #pendingCount(): number {
+    return this.#backlogCount + (this.#isBusy ? 1 : 0);
+  }
+
+  /** A pause does not hold the frames of a client that this side has closed, because its listener may be stopping. */
+  get #isPaused(): boolean {
+    return this.#context.settings.paused && !this.#isDisconnected;
+  }
+
+  #disconnect(reason: DisconnectReason): void {
+    if (this.#isDisconnected) return;
+    this.#isDisconnected = true;
+    this.#idle.stop();
+    this.#markEnded(reason);
+    this.#transport.close(reason);
+  }
+
+  #markEnded(reason: DisconnectReason): void {
+    if (this.#endReason !== undefined) return;
+    this.#endReason = reason;
+    if (!this.#isClosed && this.#pendingCount > 0) this.#handlers?.inbox?.onEnded();
   }
 
   /**
@@ -147,7 +220,7 @@ export class FrameClient implements DeviceClient {
     const { counters, settings } = this.#context;
     counters.received += 1;
     const isFull = this.#backlog.length > settings.bufferedBytesMax && this.#transport.setReading === undefined;
-    if (this.#isClosed) this.#context.reportDrop(this.remote, 'its connection has ended');
+    if (this.#isDisconnected) this.#context.reportDrop(this.remote, 'its connection has ended');
     else if (isFull) this.#context.reportDrop(this.remote, 'more than bufferedMax bytes wait');
     else if (!this.#isBusy && !settings.paused && this.#backlogCount === 0) this.#deliver(frame);
     else {
@@ -167,23 +240,24 @@ export class FrameClient implements DeviceClient {
    * delivered.
    */
   onEnd(reason: DisconnectReason): void {
-    this.#endReason ??= reason;
+    this.#markEnded(reason);
     this.proceed();
   }
 
   /** Delivers as many queued frames as possible, and updates the idle timeout and the backpressure. */
   proceed(): void {
-    const { paused, bufferedBytesMax, idleMs } = this.#context.settings;
-    if (!paused) this.#deliverBacklog();
+    const { bufferedBytesMax, idleMs } = this.#context.settings;
+    if (!this.#isPaused) this.#deliverBacklog();
     if (this.#isClosed) return;
+    this.#resolveWaiters(this.#isPaused ? Infinity : this.#handledCount);
     // Closing the client would take its device offline. A UDP client therefore stays open for twice `onlineForMs`, so
     // that the device's own timeout ends first.
     if (this.#hasNewActivity) this.#idle.reset(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
     this.#hasNewActivity = false;
     const isReading = this.#backlog.length <= bufferedBytesMax;
-    if (isReading !== this.#isReading) this.#transport.setReading?.(isReading);
+    if (isReading !== this.#isReading && !this.#isDisconnected) this.#transport.setReading?.(isReading);
     this.#isReading = isReading;
-    if (this.#endReason !== undefined && !this.#isBusy && this.#backlogCount === 0) this.close(this.#endReason);
+    if (this.#endReason !== undefined && this.#pendingCount === 0) this.discard(this.#endReason);
   }
 
   #deliverBacklog(): void {
@@ -201,37 +275,59 @@ export class FrameClient implements DeviceClient {
     const outcome = this.#handlers?.onMessage(
       hasTopics ? lineToMessage(payload) : { topic: '', payload, qos: 1, headers: noHeaders },
     );
-    if (typeof outcome === 'string') this.#onOutcome(outcome);
-    else if (outcome !== undefined) void this.#awaitOutcome(outcome);
+    if (outcome === undefined) return;
+    if (typeof outcome === 'string' && outcome !== 'retry') this.#onOutcome(outcome);
+    else void this.#awaitOutcome(outcome, new Uint8Array(payload));
   }
 
-  async #awaitOutcome(outcome: Promise<MessageOutcome>): Promise<void> {
+  async #awaitOutcome(pending: MessageOutcome | Promise<MessageOutcome>, frame: Uint8Array): Promise<void> {
     this.#isBusy = true;
-    this.#onOutcome(await outcome);
+    const outcome = await pending;
+    if (outcome === 'retry') return this.#retryLater(frame);
+    this.#onOutcome(outcome);
     this.#isBusy = false;
-    this.proceed();
+    return this.proceed();
   }
 
   /**
-   * Reacts to the gateway's outcome for one frame. `retry` means that the gateway could not accept the frame for now.
-   * TCP and WebSocket cannot refuse a single frame, so the connection is closed to signal that.
-   *
-   * A UDP client, recognizable by `onlineForMs`, is closed if none of its frames was ever accepted. Otherwise stray
-   * datagrams would fill the listener's table of clients.
+   * Delivers a frame again that the gateway could not accept for now. The later frames wait for it. A connection is
+   * closed, which is the only way to tell a device that it should keep its next reports or try another node.
+   */
+  #retryLater(frame: Uint8Array): void {
+    if (this.onlineForMs === undefined) this.close('overloaded');
+    if (this.#isClosed) return;
+    const { clock, random } = this.#context;
+    const { attempts = 0, untilMs = after(clock.now(), retryMsMax) } = this.#retry ?? {};
+    const cancel = clock.setTimer(after(clock.now(), retryDelayMs(backoff, attempts, random)), () => {
+      this.#isBusy = false;
+      this.#deliver(frame);
+      this.proceed();
+    });
+    this.#retry = { attempts: attempts + 1, untilMs, cancel };
+    if (clock.now() >= untilMs) this.discard('overloaded');
+  }
+
+  /**
+   * Reacts to the final outcome of one frame. A UDP client, recognizable by `onlineForMs`, is closed if none of its
+   * frames was ever accepted. Otherwise stray datagrams would fill the listener's table of clients.
    */
   #onOutcome(outcome: MessageOutcome): void {
+    this.#handledCount += 1;
+    this.#retry = undefined;
     if (isAccepted(outcome)) {
       if (!this.#hasBeenAccepted) this.#transport.unauthenticated?.leave();
       this.#hasBeenAccepted = true;
       this.#hasNewActivity = true;
-    } else if (this.onlineForMs === undefined) {
-      if (outcome === 'retry') this.close('overloaded');
-    } else if (!this.#hasBeenAccepted && this.#backlogCount === 0) this.close('protocol');
+    } else if (this.onlineForMs !== undefined && !this.#hasBeenAccepted && this.#backlogCount === 0) {
+      this.discard('protocol');
+    }
   }
 
   #onIdle(): void {
     const { paused, idleMs, firstMessageMs } = this.#context.settings;
     if (paused) return this.#idle.reset(idleMs);
+    // The device is not silent while the gateway handles its frame, which may wait for an earlier connection.
+    if (this.#isBusy && this.#handlers !== undefined) return this.#idle.reset(firstMessageMs);
     if (!this.#hasBeenAccepted) {
       this.#context.reportRefusal(
         'timedOut',

@@ -124,10 +124,10 @@ export class WebSocketService implements ConnectionService {
       },
       setReading: (isReading) => (isReading ? socket.resume() : socket.pause()),
       close: (end) => {
-        this.#clients.delete(client);
         socket.close(closeCodes[end] ?? 1000, end);
         stream.destroy();
       },
+      onFinished: () => void this.#clients.delete(client),
     });
     socket.on('message', (data: Buffer, isBinary) => {
       sendsBinary = isBinary;

@@ -43,12 +43,12 @@ export function frameConnection(
       connection.write(bytes);
     },
     setReading: (isReading) => (isReading ? connection.resume() : connection.pause()),
-    close: (end) => {
+    close: () => {
       isClosed = true;
       connection.resume();
       connection.end();
-      onEnd(end);
     },
+    onFinished: onEnd,
   });
   connection.listen({
     onBytes: (bytes) => {

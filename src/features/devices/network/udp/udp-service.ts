@@ -8,15 +8,19 @@ import type { DatagramService } from '../clients/socket-component.ts';
 /** Serves devices that send one frame in each datagram. Commands go to the address of a device's latest message. */
 export function createUdpService(context: ComponentContext, accept: Accept, socket: DatagramSocket): DatagramService {
   const clients = new Map<string, FrameClient>();
+  /** Also counts closed clients that still have a backlog. */
+  let clientCount = 0;
+  const onFinished = (): void => void (clientCount -= 1);
   const open = (remote: string): FrameClient | undefined => {
-    if (!context.hasCapacity(clients.size, remote)) return undefined;
+    if (!context.hasCapacity(clientCount, remote)) return undefined;
     const write = (frame: Uint8Array): void => {
       if (frame.length > datagramBytesMax) {
         throw new ClusterError('too-large', `a datagram has at most ${datagramBytesMax} bytes`);
       }
       socket.send(remote, frame);
     };
-    const client = new FrameClient(context, { remote, write, close: () => void clients.delete(remote) });
+    const client = new FrameClient(context, { remote, write, close: () => void clients.delete(remote), onFinished });
+    clientCount += 1;
     clients.set(remote, client);
     void client.admit(accept);
     return client;
