@@ -31,7 +31,7 @@ import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.ts';
 import type { Outcome } from './cluster/outcome.ts';
 import type { SessionEntry } from './session-entry.ts';
 import type { DeviceView } from './devices/device-view.ts';
-import type { MessageOutcome } from '../devices/api/device.ts';
+import type { MessageOutcome, ResendState } from '../devices/api/device.ts';
 import { findReasonString } from '../../io/mqtt/machine/reason-strings.ts';
 import type { Holding } from '../../cluster/access/usage.ts';
 
@@ -72,9 +72,11 @@ export interface PartOwner {
  *
  * A permanent refusal is acknowledged, with a reason code in MQTT 5. MQTT 3.1.1 has no such codes, and without an
  * acknowledgement its client would resend the message forever. A temporary failure (`busy`) or a timeout is never
- * acknowledged: the connection is closed, so that the client resends.
+ * acknowledged: the connection is closed, so that the client resends. Until the earlier acknowledgements are sent and
+ * it closes, later messages are not published either.
  */
-export class IncomingMessages {
+export class IncomingMessages implements ResendState {
+  mustResend = false;
   readonly #deps: ClientPartDeps;
   readonly #aliases: IncomingAliases;
   /**
@@ -141,6 +143,7 @@ export class IncomingMessages {
     if (unsupported !== undefined) return client.violate(unsupported.code, unsupported.why);
     // A resent QoS 2 message is acknowledged again, but not published again.
     if (qos === 2 && session.hasIncoming(packetId)) return this.#respond(qos, packetId, 0);
+    if (qos > 0 && this.mustResend) return this.#respond(qos, packetId, codes.busy);
     if (qos > 0 && terms.level === 5 && this.#openQos2Count >= context.limits.inFlightMax) {
       return client.violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
     }
@@ -191,7 +194,8 @@ export class IncomingMessages {
     const message = this.#toMessage(packet, topic);
     // The gateway's result `topic-invalid` means that this is not a device message. `taken` means that it has accepted
     // it.
-    const gatewayOutcome = device?.onMessage(message, entry.findMessageId(qos, packetId)) ?? 'topic-invalid';
+    const gatewayOutcome =
+      device?.onMessage(message, entry.findMessageId(qos, packetId), qos > 0 ? this : undefined) ?? 'topic-invalid';
     const isPlain = gatewayOutcome === 'topic-invalid' && !this.#mustSerialize;
     const outcome = isPlain
       ? entry.publish(message, packetId)
@@ -475,6 +479,7 @@ export class IncomingMessages {
     for (const ack of acks) {
       ack.code = code;
       if (ack.qos === 0 && !this.#endQos0Wait()) continue;
+      if (code === codes.busy && ack.qos > 0) this.mustResend = true;
       if (ack.isPlain) this.#deps.device?.onPlainMessage(ack, code);
       if (code >= 0x80) this.#report(ack, code);
     }
@@ -490,6 +495,7 @@ export class IncomingMessages {
 
   #respond(qos: Qos, packetId: number, code: number): 'more' | 'wait' {
     if (qos === 0) return 'more';
+    if (code === codes.busy) this.mustResend = true;
     const timing = this.#takeTiming();
     if (this.#pendingAcks === undefined || this.#pendingAcks.length === 0) {
       this.#acknowledge(qos, packetId, code, timing);

@@ -10,12 +10,13 @@ import type { KeepOutcome } from './api.ts';
  * after a transient failure, so that the sender resends it, or `refused` after a permanent one.
  *
  * If one sink rejects the event permanently and another fails transiently, `retry` wins: a `refused` event is
- * acknowledged, so the second sink would never get it.
+ * acknowledged, so the second sink would never get it. `retry` does not wait for the other results, because the sender
+ * must learn of it before it publishes later events, which would overtake this one.
  */
 export class OutcomeCollector {
   /** Number of sinks and other receivers that the event was sent to. */
   reached = 0;
-  /** Called when the outcome is known. */
+  /** Called when all results are in. */
   onEnd: (() => void) | undefined;
   readonly #pending = new Pending<KeepOutcome>();
   /** Number of outstanding results. It starts at 1, for the result of the bus. */
@@ -79,6 +80,7 @@ export class OutcomeCollector {
   }
 
   #fail(kind: 'retry' | 'refused', error: ClusterError): void {
-    if (this.#failure?.kind !== 'retry') this.#failure = { kind, error };
+    this.#failure = { kind, error };
+    if (kind === 'retry') this.#pending.resolve(this.#failure);
   }
 }

@@ -204,7 +204,8 @@ const windowGrowth = 2;
  *   overtake it.
  *
  * An event leaves the queue when the sink accepts it, rejects it permanently or is removed, or when its deadline
- * passes. Its `done` is then called exactly once.
+ * passes. Its `done` is then called exactly once. A report that expires takes the later reports of its key or topic
+ * with it: their sender resends them all, and they would otherwise be stored before it.
  *
  * A periodic tick resends the oldest unsent events. Their number is the _retry window_, which grows only while the sink
  * accepts them. The tick also raises a warning for a stuck sink, and requests a *backlog* for it: a stream that stores
@@ -452,10 +453,14 @@ export class SinkQueue {
   #failExpired(nowMs: number): void {
     const { id, diagnose: explain } = this.#deps;
     const expired: Delivery[] = [];
+    const expiredKeys = new Set<string>();
     this.#earliestDeadlineMs = Infinity;
     for (let delivery = this.#deliveries.oldest; delivery !== undefined; delivery = delivery.livePrevious) {
-      if (nowMs >= delivery.untilMs) expired.push(delivery);
-      else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, delivery.untilMs);
+      const { untilMs, key = delivery.event.topic } = delivery;
+      if (nowMs >= untilMs || (untilMs !== Infinity && expiredKeys.has(key))) {
+        expired.push(delivery);
+        expiredKeys.add(key);
+      } else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, untilMs);
     }
     if (expired.length === 0) return;
     const text = `${id} has not taken the event in time: ${this.#describeCause(explain())}`;

@@ -227,12 +227,38 @@ describe('the queue of a sink', () => {
     const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
     const ended: number[] = [];
     for (const waitMs of [Infinity, 2500, 500, 1500]) {
-      queue.add(new Delivery(event, undefined, clock.now() + waitMs, () => ended.push(waitMs)));
+      queue.add(new Delivery(event, `key ${waitMs}`, clock.now() + waitMs, () => ended.push(waitMs)));
     }
     for (const expected of [[500], [1500], [2500], []]) {
       await clock.runAsync(1000);
       assert.deepEqual(ended.splice(0), expected);
     }
+  });
+
+  it('fails the later reports of the key or topic of an expired one, but no others and no outputs', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const queue = new SinkQueue({
+      id: 'stream s',
+      diagnose: () => ({ cause: '', remedy: '', isAway: true }),
+      clock,
+      health: new NodeHealth(clock),
+      scheduling: { kind: 'operator' },
+      send: () => false,
+    });
+    const failed: string[] = [];
+    for (const [id, topic, key, waitMs] of [
+      ['expired key', '/a', 'k', 500],
+      ['expired topic', '/b', undefined, 500],
+      ['same key', '/c', 'k', 5000],
+      ['same topic', '/b', undefined, 5000],
+      ['other key', '/a', 'l', 5000],
+      ['output', '/a', 'k', Infinity],
+    ] as const) {
+      const event = { topic, value: 0, headers: {}, source: 'a', id };
+      queue.add(new Delivery(event, key, clock.now() + waitMs, () => failed.push(id)));
+    }
+    await clock.runAsync(1000);
+    assert.deepEqual(failed, ['expired key', 'expired topic', 'same key', 'same topic']);
   });
 
   for (const [end, isAway, waitMs, count] of [

@@ -23,6 +23,7 @@ import type {
   DeviceOrigin,
   DeviceRef,
   MessageOutcome,
+  ResendState,
   RetainedWish,
   TransportMessage,
 } from '../../devices/api/device.ts';
@@ -366,13 +367,18 @@ export class DeviceView implements DeviceClient {
    * is not a device message. `isForcedWill` marks the will of a client that this node has disconnected in order to stop
    * or to move it.
    */
-  onMessage(message: MessageFields, id?: string, isForcedWill = false): MessageOutcome | Promise<MessageOutcome> {
+  onMessage(
+    message: MessageFields,
+    id?: string,
+    resends?: ResendState,
+    isForcedWill = false,
+  ): MessageOutcome | Promise<MessageOutcome> {
     const { payload, qos, properties } = message;
     const topic = this.#stripTenantPrefix(message.topic);
     const userProperties = properties?.userProperties;
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = userProperties === undefined ? noHeaders : toHeaders(userProperties, publisher);
-    const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic), isForcedWill };
+    const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic), resends, isForcedWill };
     // The command `scalebus retained copy` publishes old messages again, which the gateway must not take for live ones.
     // They are recognized by that command's client id. The retain flag alone would not do, because devices set it on
     // live messages too, and bridges forward it.
@@ -447,7 +453,7 @@ export class DeviceView implements DeviceClient {
     this.#filters = undefined;
     this.#window?.end();
     const reason = isNormalDisconnect ? 'left' : (endReasons.get(code) ?? 'protocol');
-    if (will !== undefined) void this.onMessage(will, undefined, reason === 'stopping');
+    if (will !== undefined) void this.onMessage(will, undefined, undefined, reason === 'stopping');
     if (!this.#isEndPostponed) this.#handlers?.onClosed(reason);
   }
 

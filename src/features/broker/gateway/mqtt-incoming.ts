@@ -1,4 +1,4 @@
-import type { MessageOutcome, TransportMessage } from '../../devices/api/device.ts';
+import type { MessageOutcome, ResendState, TransportMessage } from '../../devices/api/device.ts';
 import type { PacketConnection } from '../../../io/mqtt/packet-owner.ts';
 import type { MqttCounters } from './mqtt-counters.ts';
 import { bytesToPayload, classifyTopic, propertiesToHeaders } from './mqtt-packets.ts';
@@ -40,7 +40,7 @@ export interface IncomingDeps {
  * A message that can never be accepted is acknowledged and counted: MQTT 3.1.1 has no way to refuse it, and the client
  * would resend it on each new connection, before all others.
  */
-export class MqttIncoming {
+export class MqttIncoming implements ResendState {
   readonly #deps: IncomingDeps;
   /** Packet identifiers of the QoS 2 messages between PUBLISH and PUBREL. */
   readonly #unreleased = new PacketIdSet();
@@ -49,6 +49,7 @@ export class MqttIncoming {
    * not acknowledged before its original.
    */
   readonly #waiting: PendingAck[] = [];
+  mustResend = false;
 
   constructor(deps: IncomingDeps) {
     this.#deps = deps;
@@ -107,7 +108,8 @@ export class MqttIncoming {
     const { headers, dropped } = propertiesToHeaders(packet.properties.userProperties);
     counters.headersDropped += dropped;
     if (dropped > 0) onIgnored(topic, 'user properties above the limits of an event');
-    const outcome = deliver({ topic, payload: bytesToPayload(packet.payload), qos, headers });
+    const resends = qos > 0 ? this : undefined;
+    const outcome = deliver({ topic, payload: bytesToPayload(packet.payload), qos, headers, resends });
     if (typeof outcome === 'string') return this.#acknowledgeInOrder(packetId, qos, outcome);
     const waiting = { packetId, qos, outcome: undefined };
     void this.#acknowledgeWhenResolved(waiting, outcome);

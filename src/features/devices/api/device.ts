@@ -53,6 +53,12 @@ export interface ResumableClient {
   resumeDevice(origin: DeviceOrigin): void;
 }
 
+/** Shared by the messages of one connection whose client resends in order. */
+export interface ResendState {
+  /** True once a message got `retry`. The later ones then get it too, or they would be stored before that one. */
+  mustResend: boolean;
+}
+
 /** The messages that a transport without acknowledgements has received from one client, and must not lose. */
 export interface ClientBacklog {
   /** Higher for a client that has connected to this process later. */
@@ -284,6 +290,8 @@ export interface TransportMessage {
   readonly child?: DeviceOrigin | undefined;
   /** @internal The message is the will of a client that this node has disconnected in order to stop or to move it. */
   readonly isForcedWill?: boolean | undefined;
+  /** @internal Set if the client resends this message and all later ones unless it is acknowledged, as in MQTT. */
+  readonly resends?: ResendState | undefined;
   /**
    * True if the message is decoded only to find its device, and will be decoded again. A protocol MUST NOT treat that
    * second decoding as a duplicate.

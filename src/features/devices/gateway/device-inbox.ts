@@ -559,6 +559,7 @@ export class DeviceInbox {
   ): Outcome {
     const { devices, publisher } = this.#deps;
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
+    if (message.resends?.mustResend === true) return 'retry';
     const checked = publisher.check(this.#withoutSecret(item));
     if (typeof checked === 'string') {
       return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
@@ -758,7 +759,9 @@ export class DeviceInbox {
 
   #refuse(message: TransportMessage, outcome: MessageOutcome, why: string): MessageOutcome {
     if (message.response !== undefined) message.response.why ??= why;
-    return this.#deps.refuse(this.#client, message.topic, outcome, why);
+    const result = this.#deps.refuse(this.#client, message.topic, outcome, why);
+    if (result === 'retry' && message.resends !== undefined) message.resends.mustResend = true;
+    return result;
   }
 }
 

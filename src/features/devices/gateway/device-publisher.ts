@@ -220,6 +220,7 @@ export class DevicePublisher {
     const onOutcome = (outcome: MessageOutcome | undefined): void => {
       timing?.end();
       commitOrRevert?.(isAccepted(outcome));
+      if (outcome === 'retry' && message.resends !== undefined) message.resends.mustResend = true;
     };
     if (typeof published !== 'string' || backups.some(Boolean)) {
       return this.#awaitAll(session, message.topic, { topic: event.topic, published, backups }, onOutcome);

@@ -8,6 +8,7 @@ import type {
   DeviceClientHandlers,
   HostState,
   MessageOutcome,
+  ResendState,
   TransportMessage,
 } from '../../api/device.ts';
 import type { WaitingCommand } from '../clients/command-box.ts';
@@ -63,6 +64,7 @@ export class BrokerClient implements DeviceClient {
   /** Messages that arrived while `#unacknowledged` was full. */
   readonly #backlog: Arrival[] = [];
   readonly #connectedAtMs: number;
+  readonly #resends: ResendState = { mustResend: false };
   #handlers: DeviceClientHandlers | undefined;
   #retainedReader: RetainedReader | undefined;
   /**
@@ -227,10 +229,11 @@ export class BrokerClient implements DeviceClient {
     const { topic, payload, qos, retain: isRetained } = arrival;
     if (this.#isEnded) return;
     if (payload === undefined) this.#context.reportDrop(this.remote, `${topic} is above messageMax`);
+    const resends = qos > 0 ? this.#resends : undefined;
     const outcome =
       payload === undefined
         ? 'payload-invalid'
-        : (this.#handlers?.onMessage({ topic, payload, qos, headers: noHeaders, isRetained }) ?? 'retry');
+        : (this.#handlers?.onMessage({ topic, payload, qos, headers: noHeaders, isRetained, resends }) ?? 'retry');
     const entry = { arrival, isDone: false };
     this.#unacknowledged.push(entry);
     if (typeof outcome === 'string') this.#finish(entry, outcome);
