@@ -71,7 +71,6 @@ spec:
             - { name: SCALEBUS_SEEDS, value: 'dns:{{ $name }}-nodes:7700' }
             - name: SCALEBUS_REGISTRY
               value: {{ range $at := until 3 }}{{ if $at }},{{ end }}{{ $name }}-{{ $at }}.{{ $name }}-nodes:7700{{ end }}
-            - { name: SCALEBUS_COPIES, value: '3' }
             - { name: SCALEBUS_KEY, valueFrom: { secretKeyRef: { name: {{ $keys }}, key: key } } }
             - { name: SCALEBUS_ACCEPTED_KEY, valueFrom: { secretKeyRef: { name: {{ $keys }}, key: accepted-key, optional: true } } }
             - { name: SCALEBUS_DATA_KEY, valueFrom: { secretKeyRef: { name: {{ $keys }}, key: data-key } } }

@@ -4,7 +4,8 @@ import { clusterAlarms, ClusterError, createConsole, createNode, startRules } fr
 import { dataOf, label, type Rates, rateService, report, serveRate, stopOnSignal, type View } from './process.ts';
 
 const storage = dataOf('observer');
-const node = createNode({ name: 'observer', label, ...storage });
+// With `registry: {}`, this node waits for the voter, which is the node `rules`.
+const node = createNode({ name: 'observer', label, registry: {}, ...storage });
 await node.start();
 serveRate(node, '/answer/**');
 await startRules(node, [fileURLToPath(new URL('rules/boiler.yaml', import.meta.url))]);

@@ -2,11 +2,8 @@
 name: main
 listen: 127.0.0.1:7700
 data: data/main
-# This node looks for no others, and keeps the resources itself.
+# This node looks for no others.
 seeds: []
-registry: true
-# A report is acknowledged only when it is on the disk, so a crash or a power cut loses none.
-copies: 1
 
 # The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
 key: !file secrets/cluster-key

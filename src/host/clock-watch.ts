@@ -52,6 +52,7 @@ export class ClockWatch {
   /** Kind of the clock error at the last `#report`, so that only changes are logged. */
   #reportedKind: ClockError['kind'] | undefined;
   #isStopped = false;
+  #isStoring = false;
 
   /**
    * The node's storage MUST be open, because the time of the last run is read from it. None of its record logs, such as
@@ -86,9 +87,15 @@ export class ClockWatch {
     this.#poll();
   }
 
+  /** Begins to store the time. A node whose start is refused before that leaves its directory as it was. */
+  startStoring(): void {
+    this.#isStoring = true;
+    this.#persist(false);
+  }
+
   /** The storage of the node MUST still be open. */
   stop(): void {
-    if (!this.#isStopped && this.#cluster !== undefined) this.#persist(true);
+    if (!this.#isStopped) this.#persist(true);
     this.#isStopped = true;
     this.#pollTimer.stop();
   }
@@ -146,7 +153,7 @@ export class ClockWatch {
    * uncertainty changes, and at shutdown (`isShutdown`).
    */
   #persist(isShutdown: boolean): void {
-    if (this.#parts.isTimeFake?.() === true) return;
+    if (!this.#isStoring || this.#parts.isTimeFake?.() === true) return;
     const { wallMs, believedMs, nextMs, servedMs } = this.#check.savedState;
     const uncertaintyMs = wallMs - believedMs;
     const stored = this.#stored ?? { wallMs: -Infinity, uncertaintyMs };

@@ -162,7 +162,9 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
    * other nodes. They therefore know a service that is registered here by the time the start ends.
    */
   readonly onLinked?: (host: FeatureHost<Options>) => void;
-  /** Runs in `node.start()` when the node knows the cluster. If it rejects, the start fails. */
+  /** Runs in `node.start()` when the node knows the cluster, and before it stores anything. It may refuse the start. */
+  readonly checkJoin?: (host: FeatureHost<Options>) => Promise<void>;
+  /** Runs in `node.start()` after every `checkJoin`. If it rejects, the start fails. */
   readonly onJoined?: (host: FeatureHost<Options>) => Promise<void>;
   /** Runs as the last step of `node.start()`. */
   readonly onRunning?: (host: FeatureHost<Options>) => void;

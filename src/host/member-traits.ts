@@ -1,14 +1,32 @@
 /**
  * Traits: strings that a node announces in the hello message of each link, so that its peers know how it is set up.
  */
-import { traitPrefix } from '../cluster/link/api.ts';
+import { type Links, traitPrefix } from '../cluster/link/api.ts';
 import type { ClusterParts } from './cluster-parts.ts';
 
 /** Announced by a node with a data directory. Its services would reveal this too, but only later in its start. */
 export const dataDirectoryCapability: string = `${traitPrefix}data-folder`;
 
-/** Announced by a node with replication (the option `copies`). */
+/** Announced by a node that acknowledges only what is stored. Of the nodes with a data directory, only one of 0.4.0 can lack it. */
 export const replicationCapability: string = `${traitPrefix}copies`;
+
+const votersTrait = `${traitPrefix}voters:`;
+
+/** The traits of a node with this many voters in its options. */
+export function listSetupTraits(hasData: boolean, configuredVoters: number): readonly string[] {
+  return [...(hasData ? [dataDirectoryCapability, replicationCapability] : []), `${votersTrait}${configuredVoters}`];
+}
+
+/** The number of voters in the options of a peer. It is known before the voters have formed their registry. */
+export function findConfiguredVoters(capabilities: Iterable<string>): number | undefined {
+  const trait = [...capabilities].find((one) => one.startsWith(votersTrait));
+  return trait === undefined ? undefined : Number(trait.slice(votersTrait.length));
+}
+
+/** The addresses of the peers whose options name voters. They can say where the voters are. */
+export function listPeersWithVoters(links: Links): readonly string[] {
+  return links.links().flatMap(({ peer }) => ((findConfiguredVoters(peer.capabilities) ?? 0) > 0 ? peer.address : []));
+}
 
 /**
  * Returns the other live members that have a data directory, or that have no link yet and so may have one.

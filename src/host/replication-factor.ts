@@ -1,26 +1,36 @@
 import { readField } from '../base/errors.ts';
 import type { HostNode } from './host-node.ts';
-import { hostOf } from './host-of.ts';
+import { hostOf, perNode } from './host-of.ts';
 
-/** The values of the node option `copies` that turn replication on: the number of replicas of all data. */
+/** A number of replicas that survives the loss of a node. */
 export type ReplicationFactor = 2 | 3;
 
-/**
- * All values of the node option `copies`. With any of them, a device report is acknowledged only after the streams,
- * rules and bridges that select it have stored it. The value 1 has only that effect, and adds no replicas.
- */
+/** The number of replicas of all data that does not set its own: the option `copies`, or what follows from the voters. */
 export type ReplicationOption = 1 | ReplicationFactor;
 
-/** The option `copies` of a node. */
-export function replicationOptionOf(node: Pick<HostNode, 'parts'>): ReplicationOption | undefined {
-  const factor = readField(hostOf(node).options, 'copies');
-  return factor === 1 || factor === 2 || factor === 3 ? factor : undefined;
+/** State table in which a node that uses the registry of other nodes remembers the number of replicas. */
+export const joinTable = 'joined-1';
+
+const replicasOf = perNode('replicas', ({ options }): { count: ReplicationOption | undefined } => ({
+  count: hasDataOption(options) ? 1 : undefined,
+}));
+
+/** True if the options give the node a data directory, or another storage. */
+export function hasDataOption(options: unknown): boolean {
+  return (readField(options, 'data') ?? readField(options, 'storage')) !== undefined;
 }
 
-/**
- * The replication factor of a node: the default for all data that it defines or stores. If undefined, each feature uses
- * its own default.
- */
+/** Called once, before any feature starts. */
+export function setReplicas(node: Pick<HostNode, 'parts'>, count: ReplicationOption): void {
+  replicasOf(node).count = count;
+}
+
+/** The number of replicas of a node with a data directory, and otherwise `undefined`. It is settled during the start. */
+export function replicationOptionOf(node: Pick<HostNode, 'parts'>): ReplicationOption | undefined {
+  return replicasOf(node).count;
+}
+
+/** Like `replicationOptionOf`, but also `undefined` with one replica. */
 export function replicationFactorOf(node: Pick<HostNode, 'parts'>): ReplicationFactor | undefined {
   const factor = replicationOptionOf(node);
   return factor === 1 ? undefined : factor;

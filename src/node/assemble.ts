@@ -15,7 +15,6 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.ts';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.ts';
-import { dataDirectoryCapability, replicationCapability } from '../host/member-traits.ts';
 import { nodeRowKey, nodeRowValue } from '../host/placement-node-row.ts';
 import { traceCapability } from '../cluster/rpc/call-metadata.ts';
 import { NodeRpc } from '../cluster/rpc/node-rpc.ts';
@@ -331,8 +330,7 @@ function createLinks(
         ...capabilitiesFor040,
         `${labelCapability}${options.label}`,
         ...(isOwnAddress && options.nodes === undefined ? [ownAddressCapability] : []),
-        ...(options.data === undefined ? [] : [dataDirectoryCapability]),
-        ...(options.copies === undefined ? [] : [replicationCapability]),
+        ...(options.traits ?? []),
       ],
       ...nodeLinkTimes,
       ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),

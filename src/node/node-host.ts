@@ -39,7 +39,6 @@ import { fallbackToNotice, mismatchToNotice } from './version-notices.ts';
 import { watchEndedMembers } from './watch-ended-members.ts';
 import { watchHealth } from './watch-health.ts';
 import { watchOldMembers } from './watch-old-members.ts';
-import { markNewDirectory } from '../host/join-marks.ts';
 import { checkRestoredLabel } from '../host/restore-note.ts';
 import { NodeLogger } from './telemetry/node-logger.ts';
 
@@ -57,7 +56,7 @@ import { NodeLogger } from './telemetry/node-logger.ts';
  * waits for it.
  *
  * Start order: storage, cluster parts (`startParts`), `onLinked` hooks, wait for the peers' tables of services and
- * subscriptions, `onJoined` hooks, `onRunning` hooks.
+ * subscriptions, `checkJoin` hooks, `onJoined` hooks, `onRunning` hooks.
  *
  * Each feature declares a stage in which it stops: `first` if it runs application code, `work` by default, `storage` if
  * it records the events of other features, and `last` if they may hold its locks.
@@ -277,7 +276,6 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       checkRestoredLabel(this.#storage?.state, this.options.label);
       this.#reportLoss(this.#storage?.loss);
       this.#clockWatch = new ClockWatch(this, this.environment);
-      markNewDirectory(this);
       const cloneGuard = cloneGuardOf(this);
       cloneGuard.open();
       const inputs = { usage: usageOf(this), listTraits: () => cloneGuard.listTraits() };
@@ -302,6 +300,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       checkOldMembers();
       // A clone that has met its original by now never opens its voter and its replicas.
       cloneGuard.check();
+      for (const { checkJoin } of this.#declaredFeatures) await checkJoin?.(this);
+      this.#clockWatch.startStoring();
       for (const { onJoined } of this.#declaredFeatures) await onJoined?.(this);
       cloneGuard.check();
     } catch (error) {

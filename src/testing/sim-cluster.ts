@@ -30,6 +30,7 @@ import { Simulator } from './simulator.ts';
 import type { SimDisk } from './sim-disk.ts';
 import { SimFiles } from './sim-files.ts';
 import { loadFeatures } from '../host/feature.ts';
+import { hasDataOption } from '../host/replication-factor.ts';
 import { features } from '../node/features.ts';
 import { rsocketLogins } from '../node/logins/rsocket-feature.ts';
 
@@ -40,7 +41,7 @@ const defaultTimeoutMs = 60_000;
 
 /** Returns the options for nodes with three replicas, all of which are registry voters. */
 export function withReplication(names: readonly string[]): NodeOptions {
-  return { copies: 3, data: '/data', registry: { voters: names.map((name) => `${name}:${simPort}`) } };
+  return { data: '/data', registry: { voters: names.map((name) => `${name}:${simPort}`) } };
 }
 
 /** Whole nodes on simulated machines, built by the same code as in production. */
@@ -71,6 +72,8 @@ export class SimCluster {
   readonly #generations = new Map<string, number>();
   readonly #names: readonly string[];
   readonly #seeds: readonly string[];
+  /** The voters of nodes that have a data directory but no option `registry`. Empty once a test has named its own. */
+  #defaultVoters: readonly string[] | undefined;
 
   /** `names` are the machines, with one node on each. The first three are the seeds. */
   constructor(seed: number, names: readonly string[]) {
@@ -97,7 +100,8 @@ export class SimCluster {
 
   /**
    * Starts a node on its machine. Resolves like `ClusterNode.start`, in simulated time. `wireVersions` makes it
-   * behave like a release with other wire versions.
+   * behave like a release with other wire versions. Unless a node has the option `registry`, the first one with `data`
+   * becomes the only voter.
    */
   async start(name: string, options: NodeOptions = {}, wireVersions?: WireVersions): Promise<ClusterNode> {
     const generation = (this.#generations.get(name) ?? 0) + 1;
@@ -110,6 +114,7 @@ export class SimCluster {
       ...(options.nodes === undefined ? { seeds: this.#seeds } : {}),
       insecure: true,
       profile: lan(8),
+      ...this.#chooseRegistry([name], options),
       ...options,
     };
     const versions = wireVersions === undefined ? {} : { wireVersions };
@@ -122,9 +127,10 @@ export class SimCluster {
 
   /**
    * Starts the nodes of all machines that have none, and waits until they know each other. Returns all nodes, in the
-   * order of their names.
+   * order of their names. With `data` and without `registry`, the first three are the voters.
    */
   async startAll(options: NodeOptions = {}): Promise<readonly ClusterNode[]> {
+    this.#chooseRegistry(this.#names.slice(0, this.#names.length < 3 ? 1 : 3), options);
     for (const name of this.#names) {
       if (!this.#nodes.has(name)) await this.settle(this.start(name, options));
     }
@@ -187,6 +193,13 @@ export class SimCluster {
   /** Lets simulated time pass. */
   async pass(durationMs: number): Promise<void> {
     await this.simulator.runUntil(() => false, durationMs);
+  }
+
+  #chooseRegistry(candidates: readonly string[], options: NodeOptions): Pick<NodeOptions, 'registry'> {
+    if (options.registry !== undefined) this.#defaultVoters = [];
+    if (!hasDataOption(options)) return {};
+    const voters = (this.#defaultVoters ??= candidates.map((host) => addressToText({ host, port: simPort })));
+    return voters.length === 0 ? {} : { registry: { voters } };
   }
 
   #environment(name: string, generation: number, nodeOptions: NodeOptions): NodeEnvironment {

@@ -6,10 +6,8 @@ data: ../data/c
 seeds: [127.0.0.1:7700, 127.0.0.1:7701, 127.0.0.1:7702]
 # The first node waits this long for a second one, before it warns that it is alone.
 joinTimeout: 30s
-# These nodes keep the resources. Two of them must run.
+# The voters. All data is on three nodes, and two of them must run.
 registry: [127.0.0.1:7700, 127.0.0.1:7701, 127.0.0.1:7702]
-# All data is on three nodes, so nothing that was acknowledged is lost with one of them.
-copies: 3
 
 # The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
 key: !file ../secrets/cluster-key

@@ -46,7 +46,6 @@ await test('a limit that was confirmed survives faults', async ({ signal }) => {
       const confirmed = new Map();
       return {
         nodes: { one: setUp, two: setUp, three: setUp },
-        options: (name) => (name === 'client' ? {} : { copies: 3 }),
         step: async (client, number) => {
           const [id, limit] = [`b${number}`, 40 + number];
           await client.rpc.client(directory).add(id);

@@ -10,24 +10,19 @@ export function createNodeFiles(count: 1 | 3): Readonly<Record<string, string>> 
   return Object.fromEntries(files);
 }
 
-const singleNodeYaml = `# This node looks for no others, and keeps the resources itself.
-seeds: []
-registry: true
-# A report is acknowledged only when it is on the disk, so a crash or a power cut loses none.
-copies: 1`;
+const singleNodeYaml = `# This node looks for no others.
+seeds: []`;
 
 const threeNodeYaml = `# For three machines, replace each 127.0.0.1 by the address of the machine.
 seeds: ${addresses}
 # The first node waits this long for a second one, before it warns that it is alone.
 joinTimeout: 30s
-# These nodes keep the resources. Two of them must run.
-registry: ${addresses}
-# All data is on three nodes, so nothing that was acknowledged is lost with one of them.
-copies: 3`;
+# The voters. All data is on three nodes, and two of them must run.
+registry: ${addresses}`;
 
 /**
  * `at` is the index of the node, which offsets its ports. `root` is the path from the file to the project directory,
- * and `cluster` is the YAML for seeds, registry and replication.
+ * and `cluster` is the YAML for seeds and registry.
  */
 function toNodeFile(name: string, at: number, root: string, cluster: string): string {
   return `# yaml-language-server: $schema=${root}node_modules/scalebus/dist/schemas/config.json

@@ -11,7 +11,6 @@ import { loadDevices } from '../devices/api/directory.ts';
 import { checkRunning } from '../../host/running-node.ts';
 import { UndoStack } from '../../base/collections/undo-stack.ts';
 import { placementOf } from '../../state/placement/feature.ts';
-import { onClientsRefused } from '../../state/sinks/api/missing-replication.ts';
 import { toBuiltInNode } from '../../host/host-of.ts';
 
 /** The MQTT broker of one node. */
@@ -133,9 +132,6 @@ class BrokerOnNode implements MqttBroker {
       const { openBroker } = await import('./open-broker.ts');
       // `stop` may have been called during the import.
       if (this.#stopping !== undefined) return;
-      // A node may turn out to be unfit to serve clients, for example if it runs without replication and joins a
-      // cluster that has it. Its acknowledgements would then promise less than clients expect, so the broker must stop.
-      onStop(onClientsRefused(node, () => void this.stop().catch(report)));
       this.#open = await openBroker({ node, settings: this.#settings, counters: this.#counters, onStop });
     } catch (error) {
       await this.#undo.run();

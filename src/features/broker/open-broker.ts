@@ -14,7 +14,6 @@ import type { NetworkComponent } from '../devices/api/device.ts';
 import { healthOf } from '../../host/node-health.ts';
 import { replicationFactorOf } from '../../host/replication-factor.ts';
 import type { HostNode } from '../../host/host-node.ts';
-import { codes } from '../../io/mqtt/machine/reason-codes.ts';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.ts';
 import { type NodeGatewayOptions, openGateway } from '../devices/api/gateway.ts';
 import { TopicOwners } from '../../cluster/access/topic-owners.ts';
@@ -30,7 +29,6 @@ import { usageOf } from '../../host/node-usage.ts';
 import { UserQuotas } from './user-quotas.ts';
 import { brokerMetrics } from './broker-metrics.ts';
 import { runningBrokersOf } from './running-brokers.ts';
-import { checkMayAcknowledge, onClientsRefused } from '../../state/sinks/api/missing-replication.ts';
 
 /** The input of `openBroker`. */
 export interface BrokerPlan {
@@ -57,9 +55,6 @@ export interface OpenBroker {
  */
 export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { node, settings, counters, onStop } = plan;
-  // Throws if this node must not serve clients, for example because it runs without replication in a cluster that has
-  // it.
-  checkMayAcknowledge(node);
   const { parts } = node;
   const { clock, random, logger } = parts;
   const { packetBytesMax } = settings.options;
@@ -121,10 +116,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   // Cleanup steps run in reverse order, so this closes the ports early in a stop. Clients and load balancers then
   // switch to another node.
   onStop(closePorts);
-  onStop(disconnectIfRefused(node, broker));
   await broker.whenReady();
-  // Check again, because the node may have joined a cluster while the broker was starting.
-  checkMayAcknowledge(node);
   for (const [index, listener] of settings.listeners.entries()) {
     const owner = broker.withGate(must(gates[index], 'a gate for each listener'), listener.mountPoint);
     const open = await openListener(listener, { parts, settings, files, owner, logins: broker.logins, packetBytesMax });
@@ -134,16 +126,6 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const urls = listAdvertised(listeners);
   if (urls.length > 0) service.advertise(urls.join(' '));
   return { gate, sharedDenyList, files, listeners };
-}
-
-/**
- * Disconnects all clients as soon as this node may no longer acknowledge messages (see `checkMayAcknowledge`). The
- * broker then stops too, but a normal stop would keep serving the clients until their sessions have moved.
- */
-function disconnectIfRefused(node: HostNode, { clients }: Broker): () => void {
-  return onClientsRefused(node, (why) => {
-    for (const client of clients) client.close(codes.stopping, why, { reasonString: why });
-  });
 }
 
 function watchAlone({ node, onStop }: BrokerPlan): () => boolean {

@@ -7,7 +7,7 @@ import { identityTable } from '../directory-identity.ts';
 import { healthOf } from '../node-health.ts';
 import type { DataKeys } from '../data-keys.ts';
 import type { FeatureHost } from '../feature.ts';
-import { joinTable } from '../join-marks.ts';
+import { joinTable } from '../replication-factor.ts';
 import { coreTag } from '../node-version.ts';
 import { readInitialKey, storeInitialKey } from './initial-key.ts';
 import { type KeyAgreement, type BlockingMembers, secretsTable } from './key-agreement.ts';

@@ -18,16 +18,7 @@ export interface CoreNodeOptions extends Given<typeof coreFields> {}
 /** Certificates of a node, as PEM strings or as paths of files that are read again when they change. */
 export interface TlsOptions extends Given<typeof linkTlsFields> {}
 
-/**
- * The feature options that other nodes learn about in the handshake: whether there is a data directory, and whether a
- * number of replicas (`copies`) is set.
- */
-interface AnnouncedOptions {
-  readonly data?: string;
-  readonly copies?: 1 | 2 | 3;
-}
-
-type ReadOptions = Resolved<typeof coreFields> & AnnouncedOptions;
+type ReadOptions = Resolved<typeof coreFields> & { readonly data?: string };
 
 /** The options of every node after all checks, with all defaults. */
 export interface ResolvedCoreOptions extends Omit<ReadOptions, 'accounts' | 'roles' | 'port' | 'rpc' | 'awakeMax'> {
@@ -47,6 +38,8 @@ export interface ResolvedCoreOptions extends Omit<ReadOptions, 'accounts' | 'rol
   readonly dataKeys: readonly Uint8Array[];
   readonly access: LiveAccess;
   readonly rpc: RpcOptions;
+  /** What other nodes learn in the handshake about the options of features. */
+  readonly traits?: readonly string[];
   /** Authenticates RSocket clients. Set with the option `rsocketAccounts`. */
   readonly logIn?: LinkOptions['logIn'];
   /** Lets RSocket clients use WebSocket. `scalebus/core` omits it, to keep the package `ws` out of its bundle. */

@@ -32,21 +32,18 @@ export const nodeFields = fields({
   storage: code<NodeStorage>('an object with logs and state', (value) => hasAll(value, ['logs', 'state'])),
   /**
    * The number of replicas for all data that does not set its own: streams, queues of bridges, objects, shared data,
-   * MQTT sessions, retained messages, devices and the state of rules. Data that cannot merge without loss is then
-   * strict, which means that it prefers consistency to availability. A device's report is acknowledged only when it is
-   * stored.
-   * Needs `data` and a registry, and the same value on all nodes that have a data directory. `1` is for a single node:
-   * a report is acknowledged when it is synced on its disk, and nothing becomes strict.
-   * @defaultValue the default of each feature
+   * MQTT sessions, retained messages, devices and the state of rules. Needs `data`, and the same value on all nodes
+   * that have a data directory. Several such nodes with an external registry must set it.
+   * @defaultValue 3 with three or five voters, otherwise 1
    */
   copies: choice([1, 2, 3], {
     expected: '1, 2 or 3',
     flag: '--copies <N>',
     variable: 'SCALEBUS_COPIES',
-    about: 'keep all data on 1, 2 or 3 nodes, and acknowledge only what is stored; needs --data and a registry',
+    about: 'keep all data on 1, 2 or 3 nodes (default: 3 with three voters or more, otherwise 1)',
   }),
   /**
-   * With `copies`: maximum time that a report from an infrequent sender is held, so that it can be batched with others
+   * Maximum time that a report from an infrequent sender is held, so that it can be batched with others
    * and share their calls and fsyncs. This delays the acknowledgement and the delivery to streams, rules and bridges.
    * Live subscribers are not delayed. Lower it for battery-powered devices, at the cost of CPU time; `0` disables it.
    * Below `20ms`, it also shortens the batching of all other reports, down to 5 ms. Use the same value on all nodes.
@@ -88,9 +85,9 @@ export const nodeFields = fields({
    */
   edge: edgeFields,
   /**
-   * Where locks and configuration are kept. `true` makes this node the only voter, for development. `{ voters }` names
-   * 1, 3 or 5 voters. A
-   * `RegistryProvider` is another store. @defaultValue the voters that other members announce
+   * Where locks and configuration are kept. `true` makes this node the only voter. `{ voters }` names 1, 3 or 5 voters.
+   * A `RegistryProvider` is another store. Several nodes with `data` need one of these.
+   * @defaultValue the voters that other members announce; a node with `data` that is alone is its own voter
    */
   registry: registryField,
   /** The code, extensions and limits that apply to resource documents on this node. */

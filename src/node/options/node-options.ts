@@ -5,7 +5,9 @@ import type { Given, Resolved } from '../../config/field.ts';
 import { read } from '../../config/read.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.ts';
-import { type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.ts';
+import { listSetupTraits } from '../../host/member-traits.ts';
+import { hasDataOption } from '../../host/replication-factor.ts';
+import { countVoters, type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.ts';
 import type { coreFields } from './core-fields.ts';
 import { type OptionSources, resolveCoreOptions, type ResolvedCoreOptions } from './core-options.ts';
 import { nodeFields } from './node-fields.ts';
@@ -23,7 +25,7 @@ type FeatureOption = Exclude<keyof ReadOptions, keyof Resolved<typeof coreFields
 
 /** The options after all checks, with all defaults. */
 export interface ResolvedNodeOptions
-  extends ResolvedCoreOptions, Pick<ReadOptions, Exclude<FeatureOption, 'data' | 'copies' | 'edge' | 'registry'>> {
+  extends ResolvedCoreOptions, Pick<ReadOptions, Exclude<FeatureOption, 'data' | 'edge' | 'registry'>> {
   readonly edge: ResolvedEdgeOptions | undefined;
   readonly registry: ResolvedRegistryOptions;
 }
@@ -36,10 +38,12 @@ export function resolveNodeOptions(options: NodeOptions, sources: OptionSources)
   const validated = read(nodeFields, options, { ownerName: 'createNode' });
   checkStorageOptions(validated);
   const core = resolveCoreOptions(validated, sources);
+  const registry = resolveRegistry(validated.registry);
   return {
     ...core,
     edge: validated.edge && resolveEdge(validated.edge, core.name, sources),
-    registry: resolveRegistry(validated.registry),
+    registry,
+    traits: listSetupTraits(hasDataOption(validated), countVoters(registry)),
     ...(validated.engine === 'rsocket-js' && { loadEngine }),
   };
 }
@@ -48,20 +52,13 @@ async function loadEngine(): Promise<EngineFactory> {
   return rsocketJsEngines(await loadRsocketJs());
 }
 
-function checkStorageOptions({ data, storage, copies, registry, history }: ReadOptions): void {
+function checkStorageOptions({ data, storage, copies, history }: ReadOptions): void {
   if (data !== undefined && storage !== undefined) {
     throw new ClusterError('invalid-options', 'data and storage are mutually exclusive: set only one of them');
   }
   const hasDisk = data !== undefined || storage !== undefined;
   if (copies !== undefined && !hasDisk) {
     throw new ClusterError('invalid-options', 'option copies needs the option data: replicas are kept on disk');
-  }
-  // With `copies` (the number of replicas), the registry lists where a device report must be stored before it is
-  // acknowledged. A single node has no other member to provide a registry, so without its own it would run but
-  // acknowledge nothing.
-  if (copies === 1 && !registry) {
-    const text = 'option copies: 1 needs the option registry, which lists what a report waits for: give registry: true';
-    throw new ClusterError('invalid-options', text);
   }
   if (history && !hasDisk) {
     throw new ClusterError('invalid-options', 'option history needs the option data: readings are kept on disk');

@@ -46,13 +46,21 @@ export function toProcessOptions(groupOptions: NodeOptions, { number, group, see
       tags: { ...options.tags, process: String(number), 'process.group': group },
       // As an edge (a site that connects to a hub), all processes share the group's name.
       edge: edge && { name: group, ...edge },
-      registry: offset === 0 ? undefined : withoutVote(options.registry),
+      registry: offset === 0 ? findFirstVoter(options) : withoutVote(options),
     }),
   };
 }
 
+/** The processes of a machine that names no other node are one node to their user, so they need no option for voters. */
+function findFirstVoter({ registry, data, seeds = [], nodes, copies = 1 }: NodeOptions): true | undefined {
+  return !registry && data !== undefined && seeds.length === 0 && nodes === undefined && copies === 1
+    ? true
+    : undefined;
+}
+
 /** Removes the settings that would make this process a voter, one of the nodes that store the registry. */
-function withoutVote(registry: NodeOptions['registry']): NodeOptions['registry'] {
+function withoutVote(options: NodeOptions): NodeOptions['registry'] {
+  const registry = findFirstVoter(options) ?? options.registry;
   if (registry === true) return {};
   return typeof registry === 'object' && 'voters' in registry && registry.voters === 'self'
     ? { ...registry, voters: [] }

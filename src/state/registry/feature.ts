@@ -1,6 +1,7 @@
 import { defineFeature, type Feature } from '../../host/feature.ts';
 import { awaitFirstSession } from './first-session.ts';
 import { NodeRegistry, type RegistryHostOptions, type RunningRegistry } from './node-registry.ts';
+import { ownVoterOf, settleVoters } from './settle-voters.ts';
 
 /** Keys that all nodes agree on, with locks, elections and a service directory. */
 export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOptions> = defineFeature({
@@ -13,13 +14,15 @@ export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOption
       () => host.use(registry),
       () => host.holdStop(),
     ),
+  checkJoin: settleVoters,
   onJoined: async (host) => {
     const { options, environment } = host;
     const { isGiven } = options.registry;
     // A voter is a node that keeps the embedded registry by Raft, and has stored data in this table. It must load the
     // registry now, as must a node whose program set the option `registry` (`isGiven`).
     const wasVoter = (host.storage?.state.table('registry').size ?? 0) > 0;
-    await host.api(registry).attach(host.clusterParts, environment.logger, isGiven || wasVoter);
+    const isNeeded = isGiven || wasVoter || ownVoterOf(host).isOwnVoter;
+    await host.api(registry).attach(host.clusterParts, environment.logger, isNeeded);
     if (isGiven) await awaitFirstSession(host.api(registry), options.registry, environment, host.stopRequested);
   },
 });

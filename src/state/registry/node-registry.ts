@@ -10,6 +10,8 @@ import type { Logger } from '../../base/logger.ts';
 import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.ts';
 import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.ts';
 import type { SharedTable } from '../../cluster/table/api.ts';
+import { listPeersWithVoters } from '../../host/member-traits.ts';
+import type { ReplicationOption } from '../../host/replication-factor.ts';
 import type { Registry, RegistryState } from './api.ts';
 import type { UserLocks } from './client/user-locks.ts';
 import type { VoterStatus } from './machine/responses.ts';
@@ -20,6 +22,7 @@ export interface RegistryHostOptions {
   readonly name: string;
   readonly tags: Readonly<Record<string, string>>;
   readonly registry: ResolvedRegistryOptions;
+  readonly copies?: ReplicationOption | undefined;
 }
 
 /** Administration of the voters of the embedded registry. */
@@ -101,12 +104,12 @@ export class NodeRegistry implements Registry {
     return this.#running?.votersOnFullDisk() ?? [];
   }
 
-  /** True if the options name a registry, or a member has announced voters. */
+  /** True if this node has a registry by its options or its directory, or a member names or announces voters. */
   get isPresent(): boolean {
     return this.#presenceListeners === undefined;
   }
 
-  /** Calls the listener once, as soon as the options name a registry or a member announces voters. */
+  /** Calls the listener once, as soon as `isPresent` is true. */
   whenPresent(listener: () => void): void {
     if (this.#presenceListeners === undefined) listener();
     else this.#presenceListeners.push(listener);
@@ -129,6 +132,10 @@ export class NodeRegistry implements Registry {
       return ignoringSink;
     });
     table.listen(({ kind }) => (kind === 'set' ? this.#markPresent() : undefined));
+    const checkPeers = (): void =>
+      !this.isPresent && listPeersWithVoters(links).length > 0 ? this.#markPresent() : undefined;
+    links.listen(checkPeers);
+    checkPeers();
     if (isNeeded || table.nodes().some((node) => table.rowsOf(node).size > 0)) this.#markPresent();
   }
 

@@ -101,6 +101,11 @@ export function resolveRegistry(option: boolean | RegistryOptions | RegistryProv
   return { ...options, ...(backend === undefined ? {} : { backend }), heartbeatMs, isGiven: option !== false };
 }
 
+/** The number of voters that the options name. */
+export function countVoters({ voters }: ResolvedRegistryOptions): number {
+  return voters === 'self' ? 1 : voters.length;
+}
+
 function toOptions(option: boolean | RegistryOptions | RegistryProvider): unknown {
   if (typeof option === 'boolean') return option ? { voters: 'self' } : {};
   return readField(option, 'connect') === undefined ? option : { backend: option };

@@ -13,6 +13,8 @@ import { addReadinessCheck } from '../../host/readiness.ts';
 import type { RegistryServer } from './embedded/registry-server.ts';
 import { readMark, soleVoterKey } from './embedded/voter-disk.ts';
 import type { RegistryHostOptions } from './node-registry.ts';
+import { countVoters } from './options.ts';
+import { ownVoterOf } from './settle-voters.ts';
 
 type Host = FeatureHost<RegistryHostOptions>;
 
@@ -46,10 +48,12 @@ function findFormerName({ storage, options, name, clusterParts: { address } }: H
   return formerName === name || voters.includes(formerAddress) ? undefined : formerName;
 }
 
-function rememberNode({ storage, options, name, clusterParts: { address }, environment }: Host): void {
+function rememberNode(host: Host): void {
+  const { storage, options, name, environment } = host;
+  const { address } = host.clusterParts;
   if (storage === undefined) return;
-  const { voters } = options.registry;
-  if (readMark(storage.state).voters !== 1 && voters !== 'self' && voters.length !== 1) return;
+  if (readMark(storage.state).voters !== 1 && countVoters(options.registry) !== 1 && !ownVoterOf(host).isOwnVoter)
+    return;
   const table = storage.state.table('registry');
   const [stored, text] = [table.get(soleVoterKey), `${address} ${name}`];
   try {

@@ -16,11 +16,13 @@ import type { SharedTable } from '../../cluster/table/api.ts';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.ts';
 import type { RegistryHostOptions, Voters } from './node-registry.ts';
 import { type Concern, healthOf } from '../../host/node-health.ts';
+import { listPeersWithVoters } from '../../host/member-traits.ts';
 import { dataKeysOf } from '../../host/node-data-keys.ts';
 import { noteOpening } from '../../host/readiness.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { registryMetrics } from './registry-metrics.ts';
 import { startUnlessRenamed } from './renamed-voter.ts';
+import { ownVoterOf } from './settle-voters.ts';
 
 /** The embedded registry on a running node. */
 export interface RunningEmbedded extends RegistryProvider {
@@ -50,7 +52,8 @@ export function createRegistryId(secrets: Secrets): string {
 export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Promise<RunningEmbedded> {
   const { clusterParts: parts, options, storage, environment } = host;
   const { clock, logger, random, secrets } = environment;
-  const { voters: firstVoters, acceptDamage } = options.registry;
+  const { acceptDamage } = options.registry;
+  const firstVoters = ownVoterOf(host).isOwnVoter ? 'self' : options.registry.voters;
   const voterRows = new VoterRows(parts.registryTable, logger);
   const createId = (): string => createRegistryId(secrets);
   const server = new RegistryServer(
@@ -79,8 +82,10 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   const voters = (): readonly string[] => server.status.voters;
   healthOf(host).addCheck(() => compareVoters(firstVoters, voters()), 'voters');
   healthOf(host).addCheck(() => checkRegistrySize(server.voter?.state.store.bytes ?? 0), 'registry-size');
+  // Until the voters have formed their registry, they announce nothing.
+  const findVoters = (): readonly string[] => (voters().length > 0 ? voters() : listPeersWithVoters(parts.links));
   const connect = ({ timeoutMs }: { readonly timeoutMs: number }): EmbeddedBackend =>
-    new EmbeddedBackend({ clock, dial: server.dial, voters, client: createId(), timeoutMs });
+    new EmbeddedBackend({ clock, dial: server.dial, voters: findVoters, client: createId(), timeoutMs });
   return {
     connect,
     admin: {

@@ -244,13 +244,15 @@ export class ProgramRun implements Sandboxed {
     const { options = {}, nodes } = this.#test;
     const userOptionsOf = (one: string): NodeOptions => (typeof options === 'function' ? options(one) : options);
     const userOptions = userOptionsOf(name);
-    // Unless the test configures a registry, the client hosts it, because no fault hits the client. The client needs a
-    // data directory only if it takes part in replication (`copies`).
-    const hostsRegistry =
-      name === clientName && Object.keys(nodes).every((one) => userOptionsOf(one).registry === undefined);
+    // Unless the test configures a registry, the client hosts it, because no fault hits the client. It stands in for
+    // three voters if the program has as many nodes. It needs a data directory only if it holds replicas (`copies`).
+    const names = Object.keys(nodes);
+    const hasRegistry = names.some((one) => userOptionsOf(one).registry !== undefined);
+    const isClient = name === clientName;
     return {
-      ...((name !== clientName || userOptions.copies !== undefined) && { data: '/data' }),
-      ...(hostsRegistry && { registry: true }),
+      ...((!isClient || userOptions.copies !== undefined) && { data: '/data' }),
+      ...(!hasRegistry && isClient && { registry: true }),
+      ...(!hasRegistry && !isClient && names.length >= 3 && { copies: 3 }),
       ...userOptions,
       logger: this.#createWatchingLogger(name, userOptions.logger),
       rpc: {

@@ -8,7 +8,7 @@ import type { NodeOptions } from '../../node/options/node-options.ts';
 export interface ProgramTest {
   /**
    * The setup of each node, by its name. It runs after each start of the node, and the first setups run in this order.
-   * Each node has a data directory, and the cluster has a registry.
+   * Each node has a data directory, and the cluster has a registry. Three nodes or more keep three replicas.
    */
   readonly nodes: Readonly<Record<string, (node: ClusterNode) => unknown>>;
   /** Options for all nodes, or a function that returns them for each name, including `client`. */

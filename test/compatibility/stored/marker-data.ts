@@ -3,8 +3,6 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readBackup } from '../../../src/features/operations/commands/read-backup.ts';
-import { hostOf } from '../../../src/host/host-of.ts';
-import { hasMark } from '../../../src/host/join-marks.ts';
 import { joinTimeoutMs } from '../../patient-join.ts';
 import type { Site } from './records.ts';
 
@@ -30,8 +28,9 @@ export async function checkMarkers(site: Site, restoredLabel: string): Promise<v
     const copy = await site.start(`${path}/a`, { registry: true, label });
     assert.equal((await copy.registry.get('/color'))?.value, 'red');
   }
-  assert.equal(hasMark(hostOf(await site.start('alone')), 'alone'), true);
-  assert.equal(hasMark(hostOf(await site.start('joined', { label: 'member' })), 'without-copies'), true);
+  // Only the node that has never met a peer becomes its own voter.
+  await (await site.start('alone')).registry.put('/color', 'red');
+  await assert.rejects((await site.start('joined', { label: 'member' })).registry.get('/color'), { code: 'not-found' });
 }
 
 async function restore(site: Site, path: string): Promise<string> {

@@ -31,7 +31,6 @@ import { textToBytes } from '../../../base/text.ts';
 import type { Payer } from '../../../cluster/access/machine/quotas.ts';
 import { usageOf } from '../../../host/node-usage.ts';
 import { gatewayMetrics, networkMetrics } from './gateway-metrics.ts';
-import { checkMayAcknowledge, onClientsRefused } from '../../../state/sinks/api/missing-replication.ts';
 
 /** Creates a network component from the parts of a node. Called once, when the gateway starts. */
 export type CreateComponent = (parts: HostParts) => NetworkComponent | Promise<NetworkComponent>;
@@ -92,7 +91,6 @@ export class GatewayOnNode implements NodeGateway {
   #removeStopHook: Unlisten | undefined;
   readonly #publishAddress: ((local: Address) => Unlisten) | undefined;
   #unpublishAddress: Unlisten | undefined;
-  #removeRefusalListener: Unlisten | undefined;
   readonly #drain = async (limitMs: number): Promise<void> => this.#opened?.gateway.drain(limitMs);
 
   /** @param publishAddress - Publishes the listening address to operators, until the function that it returns is called. */
@@ -142,19 +140,11 @@ export class GatewayOnNode implements NodeGateway {
       }
       // The gateway may have been stopped while its modules were loading.
       if (this.#stopping !== undefined) return;
-      // A node without the option `copies` may have joined a cluster that has it. It would then acknowledge reports
-      // that nothing stores, although the cluster promises not to lose them, so it must not serve devices. Check that
-      // now, and stop the gateway if it happens later.
-      checkMayAcknowledge(this.#node);
-      this.#removeRefusalListener = onClientsRefused(this.#node, () => {
-        this.stop().catch((error: unknown) => this.#node.parts.logger.error('a gateway failed to stop', { error }));
-      });
       await this.#opened.start();
       requestDrainsOf(this.#node).add(this.#drain);
       this.#unpublishAddress = this.#publishAddress?.(this.#opened.component.local);
     } catch (error) {
       this.#removeStopHook();
-      this.#removeRefusalListener?.();
       throw error;
     }
   }
@@ -163,7 +153,6 @@ export class GatewayOnNode implements NodeGateway {
     // A failed start is ignored here, because the caller of `start` has received the error.
     await Promise.allSettled([this.#starting]);
     this.#removeStopHook?.();
-    this.#removeRefusalListener?.();
     this.#unpublishAddress?.();
     requestDrainsOf(this.#node).delete(this.#drain);
     await this.#opened?.stop();
@@ -188,7 +177,6 @@ export async function openGateway(
   options: NodeGatewayOptions,
   payerOf?: (user: string) => Payer,
 ): Promise<OpenGateway> {
-  checkMayAcknowledge(node);
   const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }, { requestHandlersOf }] = await Promise.all([
     import('../gateway/device-gateway.ts'),
     import('../gateway/json-protocol.ts'),

@@ -38,7 +38,7 @@ const idleTickMs = 250;
 /** The error for a cluster that has no voters. */
 export function noRegistryError(): ClusterError {
   const advice =
-    'start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
+    'if its voters are down, start them. Otherwise start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
   return new ClusterError('not-found', `this cluster has no registry: ${advice}`);
 }
 

@@ -1,0 +1,145 @@
+/** The driver of `chooseVoters`: collects what it needs, waits for other nodes, and applies the choice. */
+import { ClusterError } from '../../base/errors.ts';
+import { bytesToText } from '../../base/text.ts';
+import { type Listen, waitUntil } from '../../base/time/waiting.ts';
+import type { FeatureHost } from '../../host/feature.ts';
+import { perNode } from '../../host/host-of.ts';
+import { dataDirectoryCapability, findConfiguredVoters } from '../../host/member-traits.ts';
+import { countNamedNodes } from '../../host/named-nodes.ts';
+import { healthOf } from '../../host/node-health.ts';
+import { joinTable, type ReplicationOption, setReplicas } from '../../host/replication-factor.ts';
+import { readMark } from './embedded/voter-disk.ts';
+import {
+  chooseVoters,
+  explainMissingVoters,
+  isOwnVoter,
+  type NodeSetup,
+  type PeerSetup,
+  votersToReplicas,
+} from './machine/choose-voters.ts';
+import type { RegistryHostOptions } from './node-registry.ts';
+import { countVoters } from './options.ts';
+
+type Host = FeatureHost<RegistryHostOptions>;
+
+/** How long a new node waits for the voters. It is as long as `streams.define` waits for them. */
+const waitMsMax = 300_000;
+const replicasKey = 'replicas';
+
+/** Whether the node is the only voter although its options name none. */
+export const ownVoterOf = perNode('own voter', () => ({ isOwnVoter: false }));
+
+/**
+ * Settles the registry and the number of replicas of a node with a data directory. Rejects with `invalid-options` if
+ * its options lack something, and has then stored nothing.
+ */
+export async function settleVoters(host: Host): Promise<void> {
+  const { storage, environment, stopRequested } = host;
+  if (storage === undefined) return;
+  let choice = chooseVoters(readSetup(host));
+  if (choice.kind === 'wait') {
+    environment.logger.warn(`the start waits for other nodes: ${choice.reason}`);
+    const isSettled = (): boolean =>
+      stopRequested.cancelled || (choice = chooseVoters(readSetup(host))).kind !== 'wait';
+    await waitUntil(environment.clock, waitMsMax, isSettled, ...listSources(host), (end) => stopRequested.listen(end));
+    if (stopRequested.cancelled) throw new ClusterError('stopped', `node ${host.name} was stopped while it started`);
+  }
+  if (choice.kind === 'wait' || choice.kind === 'refuse') throw new ClusterError('invalid-options', choice.reason);
+  const setup = readSetup(host);
+  const replicas = choice.kind === 'found' ? 1 : choice.replicas;
+  const hasOption = setup.hasStore || setup.configuredVoters > 0;
+  setReplicas(host, replicas);
+  if (!hasOption && (choice.kind === 'found' || setup.storedVoters === 1)) {
+    ownVoterOf(host).isOwnVoter = true;
+    stopAtSecondRegistry(host);
+  } else if (!hasOption) rememberReplicas(host, replicas);
+  if (setup.copies === undefined && replicas === 1) warnOfMoreVoters(host);
+}
+
+function listSources({ clusterParts: { links, registryTable } }: Host): readonly Listen[] {
+  return [(changed) => links.listen(changed), (changed) => registryTable.listen(changed)];
+}
+
+function readSetup(host: Host): NodeSetup {
+  const { options, storage, clusterParts } = host;
+  const { address } = clusterParts;
+  const named = countNamedNodes(options, address);
+  return {
+    address,
+    copies: options.copies,
+    hasStore: options.registry.backend !== undefined,
+    configuredVoters: countVoters(options.registry),
+    storedVoters: storage === undefined ? 0 : readMark(storage.state).voters,
+    joinedReplicas: readJoinedReplicas(host),
+    // The option `registry` without voters asks for those of other members.
+    namedNodes: named === 1 && options.registry.isGiven ? Infinity : named,
+    peers: readPeers(host),
+  };
+}
+
+function readPeers(host: Host): readonly PeerSetup[] {
+  return host.clusterParts.links
+    .links()
+    .filter(({ peer }) => peer.role === 'peer')
+    .map(({ peer }) => ({
+      name: peer.name,
+      address: peer.address,
+      hasData: peer.capabilities.has(dataDirectoryCapability),
+      configuredVoters: findConfiguredVoters(peer.capabilities),
+      actualVoters: countAnnouncedVoters(host, peer),
+    }));
+}
+
+/** A voter announces the addresses of all voters in its row of the registry's table; see `VoterRows`. */
+function countAnnouncedVoters({ clusterParts }: Host, node: { name: string; epoch: number }): number {
+  const [row] = clusterParts.registryTable.rowsOf(node).values();
+  return row === undefined ? 0 : bytesToText(row).split(' ').length;
+}
+
+function readJoinedReplicas({ storage }: Host): ReplicationOption | undefined {
+  const table = storage?.state.table(joinTable);
+  // Releases before 0.5.0 stored only that the node had joined a cluster with a registry.
+  return (
+    ([1, 2, 3] as const).find((count) => count === table?.get(replicasKey)?.[0]) ??
+    (table?.has('without-copies') === true ? 1 : undefined)
+  );
+}
+
+/** The next start may find the voters down. It must then neither found a registry nor keep fewer replicas. */
+function rememberReplicas(host: Host, replicas: ReplicationOption): void {
+  const { storage, environment } = host;
+  if (readJoinedReplicas(host) === replicas) return;
+  try {
+    storage?.state.write([{ table: joinTable, key: replicasKey, value: Uint8Array.of(replicas) }], 'reserve');
+  } catch (error) {
+    // A node must start on a full disk, so that it can delete data.
+    environment.logger.warn('this node cannot store that it has joined a cluster', { error });
+  }
+}
+
+/** A node that took itself for alone may meet the voter of another registry later. Of two such nodes, the newer stops. */
+function stopAtSecondRegistry(host: Host): void {
+  const { registryTable, links, address } = host.clusterParts;
+  const unlisten = registryTable.listen(() => {
+    const peers = readPeers(host);
+    const staysInCluster = (peer: PeerSetup): boolean => {
+      const epoch = links.findLink(peer.name)?.peer.epoch ?? 0;
+      const isOlder = epoch === links.self.epoch ? peer.name < host.name : epoch < links.self.epoch;
+      return peer.actualVoters > 0 && (isOlder || !isOwnVoter(peer));
+    };
+    // After `registry voters add`, the other voters belong to this node's registry.
+    if (readSetup(host).storedVoters > 1 || !peers.some(staysInCluster)) return;
+    unlisten();
+    host.fail(new ClusterError('invalid-options', explainMissingVoters({ address, peers })));
+  });
+  host.stopRequested.listen(unlisten);
+}
+
+function warnOfMoreVoters(host: Host): void {
+  healthOf(host).addCheck(() => {
+    const voters = Math.max(0, ...readPeers(host).map(({ actualVoters }) => actualVoters));
+    if (votersToReplicas(voters) === 1) return [];
+    const message = `It has started with one replica, and the registry now has ${voters} voters.`;
+    return [{ kind: 'at-risk', subject: `replicas of ${host.name}`, message, remedy: 'Restart it, to get three.' }];
+  }, 'replicas');
+}
