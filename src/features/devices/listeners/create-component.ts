@@ -14,14 +14,17 @@ import { createSharedRoute } from '../network/mqtt-client/shared-route.ts';
 import { frameConnection } from '../network/tcp/framed-connection.ts';
 import { createTcpService } from '../network/tcp/tcp-service.ts';
 import { createUdpService } from '../network/udp/udp-service.ts';
-import type { Connections } from '../../../io/transport/connections.ts';
+import type { Connection, Connections } from '../../../io/transport/connections.ts';
 import type { DeviceProtocol, Framing, NetworkComponent } from '../api/device.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import type { ListenerPlan } from './listener-plan.ts';
 import { serialFields } from './options.ts';
+import { findSessionId } from './session-id.ts';
 
 export interface ComponentDeps {
   readonly node: HostNode;
+  /** The name of the listener's resource. A listener that a program starts has none. */
+  readonly name: string | undefined;
   readonly plan: ListenerPlan;
   readonly context: ComponentContext;
   readonly connections: Connections;
@@ -43,7 +46,7 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
     new Redialer(context, { kind: transport.kind, address, connections, converse: handler });
   if (transport.kind === 'tcp') return listen((accept) => createTcpService(context, accept, transport.framing));
   if (transport.kind === 'tcp-client') return dial(createFramedHandler(deps, transport.framing));
-  if (transport.kind === 'mqtt-client') return dial(createBrokerHandler(deps, transport.filters));
+  if (transport.kind === 'mqtt-client') return createBrokerComponent(deps, transport.filters);
   if (transport.kind === 'modbus') return dial(createModbusHandler(context, transport.polls));
   if (transport.kind === 'modems') return listen((accept) => new ModemService(context, accept, transport.polls));
   if (transport.kind === 'serial') {
@@ -118,21 +121,20 @@ function createFramedHandler({ context, plan }: ComponentDeps, framing: Framing)
 }
 
 /** Runs an MQTT client on a dialed connection to an external broker. */
-function createBrokerHandler(deps: ComponentDeps, filters: readonly string[]): ConnectionHandler {
-  const { node, context, plan, protocol, connections } = deps;
-  const { user, password, clientId, share, version = '3.1.1' } = plan.options;
-  // With a shared subscription, several nodes connect, and each needs its own client id.
-  const nodeClientId = share === undefined ? clientId : clientId?.concat('-', node.name);
-  const login: BrokerClientOptions['login'] = {
+function createBrokerComponent(deps: ComponentDeps, filters: readonly string[]): NetworkComponent {
+  const { node, name, context, plan, protocol, connections } = deps;
+  const { user, password, share, version = '3.1.1' } = plan.options;
+  const randomId = `scalebus${context.random.below(2 ** 32).toString(36)}`;
+  const createLogin = (sessionId: string | undefined): BrokerClientOptions['login'] => ({
     level: version === '3.1.1' ? 4 : 5,
-    clientId: nodeClientId ?? `scalebus${context.random.below(2 ** 32).toString(36)}`,
-    cleanStart: clientId === undefined,
+    clientId: sessionId ?? randomId,
+    cleanStart: sessionId === undefined,
     keepAlive: 30,
     will: undefined,
     user,
     password: password === undefined ? undefined : textToBytes(password),
-    properties: clientId === undefined ? {} : { sessionExpiry: 86_400 },
-  };
+    properties: sessionId === undefined ? {} : { sessionExpiry: 86_400 },
+  });
   const guarded = new GuardedProtocol(protocol, node.parts.logger);
   const route: BrokerClientOptions['route'] = (client, handlers) =>
     share === undefined ? handlers : createSharedRoute({ bus: node.bus, protocol: guarded, share }, client, handlers);
@@ -140,6 +142,19 @@ function createBrokerHandler(deps: ComponentDeps, filters: readonly string[]): C
   const { hostState } = plan.protocol;
   const dial: BrokerClientOptions['dial'] = () =>
     connections.dial(plan.address, { timeoutMs: context.settings.connectTimeoutMs });
-  return (connection, accept, onEnd) =>
-    new BrokerClient(context, connection, { login, hostState, filters, route, accept, onEnd, dial });
+  // The id is looked up with each attempt to connect, whose backoff then also covers an outage of the registry.
+  let sessionId: string | undefined;
+  const identifyAndDial = async (): Promise<Connection> => {
+    sessionId = await findSessionId(node, plan, name);
+    return dial();
+  };
+  return new Redialer(context, {
+    kind: plan.transport.kind,
+    address: plan.address,
+    connections: { dial: identifyAndDial },
+    converse: (connection, accept, onEnd) => {
+      const login = createLogin(sessionId);
+      return new BrokerClient(context, connection, { login, hostState, filters, route, accept, onEnd, dial });
+    },
+  });
 }

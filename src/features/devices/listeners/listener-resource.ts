@@ -85,7 +85,7 @@ async function runOnNode(
   const serialize = createSerializer();
   const pauseUnlessElected = (configured: DeviceListenerOptions): DeviceListenerOptions =>
     isForOneNode(configured) && candidacy?.isChosen !== true ? { ...configured, paused: true } : configured;
-  const listener = await RunningListener.start(node, pauseUnlessElected(options));
+  const listener = await RunningListener.start(node, pauseUnlessElected(options), initialDocument.name);
   // Applies new options, or without an argument reapplies the current ones after the result of the election changed.
   const applyOptions = (next?: DeviceListenerOptions): Promise<void> =>
     serialize(async () => {

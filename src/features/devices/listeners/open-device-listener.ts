@@ -34,7 +34,11 @@ export interface OpenDeviceListener {
 /**
  * Opens a listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`, and then leaves nothing open.
  */
-export async function openDeviceListener(node: HostNode, initialPlan: ListenerPlan): Promise<OpenDeviceListener> {
+export async function openDeviceListener(
+  node: HostNode,
+  initialPlan: ListenerPlan,
+  name: string | undefined,
+): Promise<OpenDeviceListener> {
   let plan = initialPlan;
   const context = new ComponentContext(node.parts, toSettings(node, plan));
   const connections = new ListenerSockets(node.parts);
@@ -49,9 +53,9 @@ export async function openDeviceListener(node: HostNode, initialPlan: ListenerPl
         : formats.decodeFormats((json) => plan.protocol.decode(json, client), message, node.parts.clock.wallMs()),
   );
   const gateway = createGateway(node, {
-    ...Object.fromEntries(Object.entries(plan.options).filter(([name]) => name in gatewayLimits.shape)),
+    ...Object.fromEntries(Object.entries(plan.options).filter(([option]) => option in gatewayLimits.shape)),
     protocol,
-    component: await createComponent({ node, plan, context, connections, protocol }),
+    component: await createComponent({ node, name, plan, context, connections, protocol }),
   });
   try {
     await connections.use(plan);

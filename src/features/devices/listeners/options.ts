@@ -171,8 +171,8 @@ export const transportShapes = {
     /** MQTT client: the password at the broker. */
     password: secret(),
     /**
-     * MQTT client: with an id, the broker keeps messages while the client is offline.
-     * @defaultValue a random id without a stored session
+     * MQTT client: the id of the session in which the broker keeps messages while the listener is disconnected.
+     * @defaultValue derived from the cluster, the name of the listener and its filters
      */
     clientId: text(),
     /** MQTT client: the topic filters to subscribe to. @defaultValue the filters of the protocol */

@@ -26,6 +26,7 @@ export interface DeviceListener {
 /** A listener that survives changes of its options, by reopening its socket when necessary. */
 export class RunningListener implements DeviceListener {
   readonly #node: HostNode;
+  readonly #name: string | undefined;
   readonly #removeStopHook: Unlisten;
   #current: OpenDeviceListener;
   /**
@@ -35,12 +36,14 @@ export class RunningListener implements DeviceListener {
   #state: 'open' | 'down' | 'stopped' = 'open';
   readonly #serialize = createSerializer();
 
-  static async start(node: HostNode, options: DeviceListenerOptions): Promise<RunningListener> {
-    return new RunningListener(node, await openDeviceListener(node, planListener(options)));
+  /** `name` is that of the listener's resource, if it has one. */
+  static async start(node: HostNode, options: DeviceListenerOptions, name?: string): Promise<RunningListener> {
+    return new RunningListener(node, await openDeviceListener(node, planListener(options), name), name);
   }
 
-  constructor(node: HostNode, open: OpenDeviceListener) {
+  constructor(node: HostNode, open: OpenDeviceListener, name: string | undefined) {
     this.#node = node;
+    this.#name = name;
     this.#current = open;
     this.#removeStopHook = node.parts.onStop('listener', () => this.stop());
   }
@@ -104,7 +107,7 @@ export class RunningListener implements DeviceListener {
   }
 
   async #reopen(plan: ListenerPlan): Promise<void> {
-    this.#current = await openDeviceListener(this.#node, plan);
+    this.#current = await openDeviceListener(this.#node, plan, this.#name);
     this.#state = 'open';
   }
 }
