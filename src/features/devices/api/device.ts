@@ -61,8 +61,8 @@ export interface ResendState {
 
 /** The messages that a transport without acknowledgements has received from one client, and must not lose. */
 export interface ClientBacklog {
-  /** Higher for a client that has connected to this process later. */
-  readonly sequence: number;
+  /** Set by the gateway. Higher for a client that has connected to this node later. */
+  sequence: number;
   /** Resolves when the messages that have arrived so far are handled. Undefined if there is nothing to wait for. */
   whenHandled(): Promise<void> | undefined;
   /** Drops the messages, and closes the client. */

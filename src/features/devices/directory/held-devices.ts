@@ -5,7 +5,7 @@ import { KeyLimit } from '../../../base/time/rate-limit.ts';
 import { after, type CancelTimer, type MonotonicMs, toMonotonicMs } from '../../../base/clock.ts';
 import { offlineTopic, onlineTopic } from '../api/device-topic.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
-import { type Claim, isNewerSession, ClaimVersions } from '../machine/presence.ts';
+import { type Claim, endedSession, isNewerSession, ClaimVersions } from '../machine/presence.ts';
 import type { DeviceRef } from '../api/device.ts';
 import { createOrder, type ReportOrder } from '../api/machine/report-order.ts';
 import type { AttachedDevice, DeviceLogEntry, DevicePort, ValidatedReport } from '../api.ts';
@@ -78,11 +78,6 @@ const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported
  * The session of one that has not is therefore backdated by this many microseconds.
  */
 const backdateUs = 1_000_000;
-/**
- * The same for a session that a queued message opens after its connection has ended. It must lose to every live
- * connection, however old that is, so this is a year.
- */
-export const endedBackdateUs = 365 * 86_400_000_000;
 
 /** Time within which the record's owner is expected to respond to the first claim of a connection. */
 const firstResponseMs = 5000;
@@ -171,7 +166,10 @@ export class HeldDevices {
       });
       // An adopted device has inherited the session from its lost node. It has now sent a message here, which is newer
       // than anything at that node, so reset these fields to 0 to start a new session.
-      if (previous.isAdopted === true) held.session = held.connectionNumber = held.renewAt = 0;
+      // So does a live connection after one that had ended.
+      if (previous.isAdopted === true || (session === endedSession && !hasEnded(port))) {
+        held.session = held.connectionNumber = held.renewAt = 0;
+      }
       this.onMessage(held);
     } else this.#announceConnection(held);
     return new DeviceHandle(this, held);
@@ -278,7 +276,7 @@ export class HeldDevices {
   findSince(name: string): number {
     const held = this.find(name);
     if (held === undefined || held.session === 0) return this.versions.peek(this.#context.clock.wallMs());
-    return held.session + findBackdateUs(held);
+    return held.session > endedSession ? held.session + findBackdateUs(held) : held.version;
   }
 
   /**
@@ -338,7 +336,12 @@ export class HeldDevices {
     // This node keeps the device, and announces it again so that the other node gives it up. It starts a new
     // connection number, because the other node may have received reports in the meantime.
     held.connectionNumber = 0;
-    this.#claimAndAnnounce(held);
+    // An ended connection never gets the device, but its messages keep one with `onlineForMs` online.
+    const isSignOfLife = session === endedSession && held.onlineForMs !== undefined;
+    if (isSignOfLife) held.lastMessageAt = this.#context.clock.now();
+    // Without a connection here, a second `online` event would be no news. The owner evicts the other node.
+    if (isSignOfLife && !held.isConnected) this.#sendClaim(held);
+    else this.#claimAndAnnounce(held);
   }
 
   /**
@@ -475,7 +478,7 @@ export class HeldDevices {
   #sendClaim(held: HeldDevice, extensionShare = claimExtensionShare): void {
     const { clock, self } = this.#context;
     held.version = this.versions.next(clock.wallMs());
-    held.session ||= held.version - findBackdateUs(held);
+    held.session ||= hasEnded(held.port) ? endedSession : held.version - findBackdateUs(held);
     held.connectionNumber ||= held.version;
     const { session, version, sinceMs, edge, port, onlineForMs } = held;
     if (onlineForMs !== undefined) held.renewAt = held.lastMessageAt + extensionShare * onlineForMs;
@@ -626,9 +629,12 @@ function parentOf({ port }: HeldDevice): string | undefined {
   return port.via && refToName(port.via);
 }
 
-function findBackdateUs({ port, onlineForMs }: HeldDevice): number {
-  // A device with `onlineForMs` outlives its connections, so an ended one must still replace the one before it.
-  if (port.hasEnded === true && onlineForMs === undefined) return endedBackdateUs;
+/** Whether the port is a connection that had ended before it was attached. UDP and HTTP have no connection. */
+function hasEnded(port: DevicePort): boolean {
+  return port.hasEnded === true && port.onlineForMs === undefined;
+}
+
+function findBackdateUs({ port }: HeldDevice): number {
   return port.yieldsToOtherNode === true ? backdateUs : 0;
 }
 

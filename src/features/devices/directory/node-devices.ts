@@ -52,7 +52,7 @@ import {
 } from '../desired/desired-state-loader.ts';
 import { exportEntries } from '../export-entries.ts';
 import type { OrderedValues } from '../api/machine/report-order.ts';
-import { endedBackdateUs } from './held-devices.ts';
+import { endedSession } from '../machine/presence.ts';
 import { majorityMs } from '../../../base/time/cautious-time.ts';
 import { type Activity, type LastValue, mergeActivity, noActivity } from './activity.ts';
 import { HeldValues } from './backups/held-values.ts';
@@ -571,8 +571,8 @@ export class NodeDevices implements Devices {
     const { members, clock } = this.#context;
     if (claim?.session === undefined || members.get(claim.node) !== claim.epoch) return false;
     // Use the session, which is the connection time in microseconds, because `sinceMs` does not change when a device
-    // moves. The session of an ended connection is backdated.
-    const connectedUs = claim.version - claim.session >= endedBackdateUs ? claim.version : claim.session;
+    // moves. The session of an ended connection is no time.
+    const connectedUs = claim.session > endedSession ? claim.session : claim.version;
     return clock.wallMs() - connectedUs / 1000 >= recentConnectionMs;
   }
 }

@@ -152,6 +152,7 @@ export class OnlineDevices {
     this.#clients.set(client, true);
     if (client.backlog !== undefined) {
       const startVersion = this.#deps.host.localDevices.versions.next(nowMs);
+      client.backlog.sequence = startVersion;
       this.#backlogOrders.set(client, { startVersion, hasHadSession: false });
     }
     // An earlier connection with this client id may still have delayed reports, so flush them. A broker has done that

@@ -41,6 +41,12 @@ export interface Claim {
   readonly topic?: string | undefined;
 }
 
+/**
+ * The session of every connection that had already ended when its queued message brought the device online. Real
+ * sessions are times, so it loses against all of them. It is not 0, because an adoption counts down from it.
+ */
+export const endedSession = 1000;
+
 /** `stale`: the claim is out of date. `superseded`: the device has a newer connection at another node. */
 export type ClaimVerdict = 'accepted' | 'stale' | 'superseded';
 

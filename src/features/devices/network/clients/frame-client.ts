@@ -42,7 +42,6 @@ export interface FrameTransport {
 /** Time for which a frame is retried. It covers a restart of a sink's node, and frees the backlog if none returns. */
 const retryMsMax = 300_000;
 const backoff: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
-let lastSequence = 0;
 
 /**
  * A device client on TCP, WebSocket or UDP. The transport passes it frames with `onFrame`, and it delivers them to the
@@ -56,7 +55,7 @@ let lastSequence = 0;
  * connection, and the gateway gets `onClosed` only after the last frame.
  */
 export class FrameClient implements DeviceClient, ClientBacklog {
-  readonly sequence = (lastSequence += 1);
+  sequence = 0;
   readonly clientId: string;
   readonly remote: string;
   user: string | undefined;

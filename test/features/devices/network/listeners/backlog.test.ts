@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
+import { must } from '../../../../../src/base/assert.ts';
 import { readField } from '../../../../../src/base/errors.ts';
 import { loadDevices } from '../../../../../src/features/devices/api/directory.ts';
 import { type Peer, Site } from './site.ts';
+import { speeches } from './speeches.ts';
 
 const options = { copies: 1, data: '/data', logger: false } as const;
+const product = '{ kind: product, name: p, onlineFor: 30s, properties: { n: number } }';
+const webSocket = must(speeches['ws'], 'WebSocket');
 const topics = ['/device/*/*/message/property/report'];
 
 function range(from: number, to: number): number[] {
@@ -15,9 +19,27 @@ function send({ connection }: Peer, from: number, to: number): void {
   connection.write(Buffer.from(lines.join('')));
 }
 
+/** Sends one report, which the node reads only after the connection has ended. */
+async function sendAndHangUp(site: Site, node: string, n: number): Promise<void> {
+  const peer = await site.dial(`${node}:7000`);
+  site.network.machine(node).loop.pause(100);
+  send(peer, n, n);
+  peer.connection.end();
+}
+
+async function dialWebSocket(site: Site): Promise<Peer> {
+  return (await site.dial('a:7001')).say(must(webSocket.hello, 'an upgrade request'));
+}
+
+function sendFrames({ connection }: Peer, from: number, to: number): void {
+  const frames = range(from, to).map((n) => Buffer.from(webSocket.say('p/d/report', `{"n":${n}}`, n)));
+  connection.write(Buffer.concat(frames));
+}
+
 /** Only node c has the stream, so each report takes a round trip. */
-async function openSite(): Promise<Site> {
+async function openSite(resource?: string): Promise<Site> {
   const site = await Site.openWith(options, 'b', 'c');
+  if (resource !== undefined) await site.deploy(resource);
   await site.load(loadDevices(site.node('c')));
   await site.load(site.node('c').streams.define('reports', { topics, copies: 1 }));
   for (const node of ['a', 'b']) await site.listen({ listen: `tcp://${node}:7000` }, node);
@@ -115,6 +137,43 @@ describe('the frames that wait at a listener @slow', function suite() {
     await site.pass(2000);
     send(live, 4, 4);
     assert.deepEqual([await readStream(site), await readDevice(site)], [range(1, 4), ['online', 'b', 4]]);
+  });
+
+  it('do not take a device with onlineFor from a live connection at another node', async () => {
+    const site = await openSite(product);
+    const live = await site.dial('b:7000');
+    send(live, 1, 1);
+    await site.pass(3000);
+    await sendAndHangUp(site, 'a', 2);
+    await site.pass(2000);
+    send(live, 3, 3);
+    assert.deepEqual([await readStream(site), await readDevice(site)], [range(1, 3), ['online', 'b', 3]]);
+    assert.equal(live.isClosed, false);
+  });
+
+  for (const nodes of ['abbbab', 'baaaba']) {
+    it(`keep a device with onlineFor online while it calls the nodes ${nodes} and hangs up`, async () => {
+      const site = await openSite(product);
+      for (const [index, node] of nodes.split('').entries()) {
+        await sendAndHangUp(site, node, index);
+        await site.pass(20_000);
+        const [state, , latest] = await readDevice(site);
+        assert.deepEqual([state, latest], ['online', index]);
+      }
+      await site.pass(30_000);
+      assert.deepEqual(await readDevice(site), ['silent', undefined, 5]);
+    });
+  }
+
+  it('are stored in order when a WebSocket device reconnects', async () => {
+    const site = await openSite();
+    await site.listen({ listen: 'ws://a:7001' });
+    const [first, second] = [await dialWebSocket(site), await dialWebSocket(site)];
+    sendFrames(first, 1, 50);
+    await site.pass(200);
+    sendFrames(second, 51, 52);
+    assert.deepEqual([await readStream(site), await readDevice(site)], [range(1, 52), ['online', 'a', 52]]);
+    assert.deepEqual([first.isClosed, second.isClosed], [true, false]);
   });
 
   it('are stored when their listener stops', async () => {
