@@ -4,8 +4,6 @@ name: postgresql
 server: postgresql://127.0.0.1:5432/plant
 username: plant
 password: !file ../secrets/db-password
-# A full queue refuses new reports. By default it would drop the oldest ones.
-queue: { whenFull: refuse }
 forwards:
   - from: /device/boiler/{device}/message/property/report
     where: has(value.properties.temperature)

@@ -72,14 +72,15 @@ export type BridgeState = 'connected' | 'backup' | 'paused' | 'connecting' | 'aw
 /**
  * Counts events that are not in the queue, since their node started. `arriving`: on their way to the queue. `filtered`:
  * excluded by `where`. `looped`: dropped because they have come back through a loop of bridges. `missed`: the queue
- * could not accept them.
+ * could not accept them. A device report that is refused and resent does not count.
  */
 export type BridgeIntakeCounters = Readonly<Record<'arriving' | 'filtered' | 'looped' | 'missed', number>>;
 
 /**
- * Counts the outcomes of messages that the bridge has received from its server, since their node started. `unheard`:
- * published without a subscriber. `filtered`: excluded by `where`. `looped`: came back through a loop of bridges.
- * `repeated`: a duplicate. `dead`: moved to the dead letters.
+ * Counts the outcomes of messages that the bridge has received from its server, since their node started. `filtered`:
+ * excluded by `where`. `looped`: came back through a loop of bridges. `repeated`: a duplicate. `dead`: moved to the dead
+ * letters, because it has failed or had no subscriber. `unheard`: had no subscriber, and was dropped because too many
+ * dead letters wait.
  */
 export type BridgeReceiveCounters = Readonly<
   Record<'published' | 'unheard' | 'filtered' | 'looped' | 'repeated' | 'dead', number>

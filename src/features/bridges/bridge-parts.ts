@@ -22,7 +22,7 @@ import type { Sinks } from '../../state/sinks/api.ts';
 
 /** A queue whose leader is this node. */
 export interface QueueLeader {
-  readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim'>;
+  readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim' | 'bytesFrom'>;
   /** True if the queue never has two working leaders: during a network partition, only one side can store progress. */
   readonly isStrict: boolean;
   /**

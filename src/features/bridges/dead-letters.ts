@@ -9,6 +9,11 @@ import { QueueWriter } from './queue-writer.ts';
 
 const reasonHeader = 'dead-letter-reason';
 const truncatedHeadersBytesMax = 32 * 1024;
+/**
+ * Share of the stream's size that may wait for a replay while messages without a receiver are still added. One wide
+ * subscription can bring any number of them, which would otherwise evict the letters of failed messages.
+ */
+const unheardShareMax = 0.25;
 
 /**
  * Stores the dead letters of one queue of a bridge. A dead letter is a message that the bridge has stopped trying to
@@ -20,17 +25,23 @@ export class DeadLetters {
   readonly #deps: RunningBridgeDeps;
   readonly #definition: StreamDefinition;
   readonly #writer: QueueWriter;
+  /** Returns the id of the stream, and the first of its records that has not been replayed. */
+  readonly #findReplayPosition: () => Progress['replay'];
   #defining: Promise<void> | undefined;
+  /** The running check of `hasRoomForUnheard`, which the messages of a batch share. */
+  #checkingRoom: Promise<boolean> | undefined;
 
-  constructor(queue: string, { copies, strict }: StreamDefinition, deps: RunningBridgeDeps) {
+  constructor(
+    queue: string,
+    { copies, strict }: StreamDefinition,
+    deps: RunningBridgeDeps,
+    findReplayPosition: () => Progress['replay'],
+  ) {
     this.name = `${queue}.dead`;
     this.#deps = deps;
-    // The stream gets as many replicas (`copies`) as the queue. A `strict` queue, which never has two leaders, has two
-    // by default.
-    this.#definition = {
-      ...withoutUndefined({ copies: copies ?? (strict === true ? 2 : undefined) }),
-      retention: { bytes: 1024 ** 3 },
-    };
+    this.#findReplayPosition = findReplayPosition;
+    // The stream is replicated like the queue, because it takes over messages that the queue has acknowledged.
+    this.#definition = { ...withoutUndefined({ copies, strict }), retention: { bytes: 1024 ** 3 } };
     // The writer gets throwaway counters, because dead letters are counted elsewhere.
     this.#writer = new QueueWriter(this.name, { ...deps, intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 } });
   }
@@ -66,17 +77,35 @@ export class DeadLetters {
     });
   }
 
+  /** Resolves with false if so many letters wait for a replay that a message without a receiver must be dropped. */
+  hasRoomForUnheard(): Promise<boolean> {
+    return (this.#checkingRoom ??= this.#checkRoom().finally(() => (this.#checkingRoom = undefined)));
+  }
+
+  async #checkRoom(): Promise<boolean> {
+    const { queues } = this.#deps;
+    if (!queues.has(this.name)) return true;
+    // The numbers are missing while the stream's leader is down. `add` then waits for it.
+    const { id, first = 0, next = 0, bytes = 0, definition } = await (await queues.open(this.name)).info();
+    const [replayedId, position] = this.#findReplayPosition();
+    const waiting = next - (id === replayedId ? Math.max(first, position) : first);
+    // Replayed letters stay in the stream, so the size of the others is estimated from their number.
+    const waitingBytes = waiting > 0 ? (bytes * waiting) / (next - first) : 0;
+    return waitingBytes < unheardShareMax * (definition.retention?.bytes ?? Infinity);
+  }
+
   /**
-   * Reads the letters from a position up to the current end, in groups, with their original ids and headers restored. A
-   * position, such as `next` of each group, is the id of the stream and a sequence. If the id differs from that of the
-   * current stream, reading begins at the start.
+   * Reads the letters that have not been replayed, up to the current end, in groups, with their original ids and
+   * headers restored. `next` is the replay position after a group. A position in an earlier stream of this name is
+   * ignored.
    */
-  async *read([streamId, position]: Progress['replay']): AsyncGenerator<{
+  async *read(): AsyncGenerator<{
     readonly letters: readonly StreamEvent[];
     readonly next: Progress['replay'];
   }> {
     const { queues } = this.#deps;
     if (!queues.has(this.name)) return;
+    const [streamId, position] = this.#findReplayPosition();
     const stream = await queues.open(this.name);
     const { id = '', next: end = 0 } = await stream.info();
     const letters: StreamEvent[] = [];

@@ -254,8 +254,9 @@ export class Intake {
       if (isReport) return stored;
       return mayBeRetried ? this.#acknowledgeDurable(id, stored) : this.#acknowledge(id, stored);
     } catch (error) {
-      this.#recordMissed(1, `${topic}: ${errorText(error)}`);
       const clusterError = ClusterError.from(error, 'invalid-value');
+      const isRetried = keptId !== undefined && clusterError.code === 'overloaded';
+      if (!isRetried) this.#recordMissed(1, `${topic}: ${errorText(error)}`);
       // `handler-failed` means that the forward's condition has thrown. The caller would retry that code, and the
       // condition would throw again each time, so report a code that is not retried.
       const isFinal = keptId !== undefined && clusterError.code === 'handler-failed';

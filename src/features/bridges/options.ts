@@ -144,9 +144,9 @@ const queue = fields(
     messages: count(),
     /** Older messages are dropped. A number without a unit means seconds. @defaultValue no limit */
     age: duration({ bare: 's' }),
-    /** What happens when the queue reaches a limit. */
-    whenFull: choice(['drop-oldest', 'refuse'], { defaultValue: 'drop-oldest' }),
-    /** Number of nodes that store the queue. @defaultValue 1; with `whenSplit: one`, 2; with the node option `copies`, its value */
+    /** What happens at `bytes` or `messages`: `refuse` makes senders wait or fail, and `drop-oldest` loses messages. */
+    whenFull: choice(['drop-oldest', 'refuse'], { defaultValue: 'refuse' }),
+    /** Number of nodes that store the queue. @defaultValue the cluster's number of replicas; with `whenSplit: one`, at least 2 */
     copies: choice([1, 2, 3]),
   },
   { defaultValue: {} },
@@ -189,8 +189,9 @@ export const deliveryFields = fields({
   /** The queue of outgoing messages. */
   queue,
   /**
-   * Which sides of a network partition continue sending. `one` needs a registry.
-   * @defaultValue `both`; with the node option `copies`, `one`
+   * Which sides of a network partition continue sending. With `both`, a replicated queue also acknowledges messages
+   * that only one disk has.
+   * @defaultValue `one` if the queue is replicated
    */
   whenSplit: choice(['both', 'one']),
 });

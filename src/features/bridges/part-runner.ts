@@ -19,6 +19,7 @@ import {
 import { DeadLetters } from './dead-letters.ts';
 import type { ConnectorStateOwner } from './connector-state.ts';
 import type { BridgeFile } from './file/read-bridge.ts';
+import { findQueueFill, fullQueueRemedy } from './queue-fill.ts';
 import { Receiver } from './receiver.ts';
 import type { PartialLag } from '../../host/lags.ts';
 import { findRetainedOfOthers } from './retained-of-others.ts';
@@ -61,6 +62,8 @@ const drainMs = 2000;
  * one.
  */
 const errorGraceMs = 10_000;
+/** Fill level of the queue that raises a warning. The operator then has as much time left as the outage has lasted. */
+const warningFill = 0.5;
 /** Limit for the total length of the topics in a response to another node. */
 const topicCharsMax = 256 * 1024;
 
@@ -110,6 +113,7 @@ export class PartRunner {
   /** Time of the last check that found no write error. */
   #lastHealthyMs = 0;
   #clearWarning: (() => void) | undefined;
+  #clearFillWarning: (() => void) | undefined;
   /** Number of unfinished spans and connector keys at the last save, as a measure of the size of the progress. */
   #progressSize = 0;
   /** True if the progress may differ from what was last saved. */
@@ -141,7 +145,7 @@ export class PartRunner {
     file.connectorState?.load(progress.endState, owner, isEndStateOutdated(progress));
     // `progress.node` is the last holder of the lease, or '' if there has been none.
     this.#leaseAllowedFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
-    const dead = new DeadLetters(queueName(file.name, part), file.queue, deps);
+    const dead = new DeadLetters(queueName(file.name, part), file.queue, deps, () => this.#progress.replay);
     this.#deadLetters = dead;
     this.#receiver = new Receiver(file, deps, dead, progress.origin);
     this.#alarm = new Alarm(clock, () => this.#check());
@@ -254,7 +258,7 @@ export class PartRunner {
     this.#isReplaying = true;
     let count = 0;
     try {
-      for await (const { letters, next } of this.#deadLetters.read(this.#progress.replay)) {
+      for await (const { letters, next } of this.#deadLetters.read()) {
         await this.#replayGroup(letters);
         this.#progress = { ...this.#progress, replay: next };
         await this.#save();
@@ -270,6 +274,7 @@ export class PartRunner {
     this.#isStopped = true;
     this.#alarm.stop();
     this.#clearWarning?.();
+    this.#clearFillWarning?.();
     this.#connectOrClose();
     await this.#closing;
     this.#sender.stop();
@@ -330,12 +335,30 @@ export class PartRunner {
     });
   }
 
+  /** Warns long before the queue is full, also if the bridge is only paused or too slow. */
+  #updateFillWarning(): void {
+    const { nodeHealth, name } = this.#deps;
+    const fill = findQueueFill(this.leader.log, this.file.queue);
+    if (fill < warningFill) {
+      this.#clearFillWarning?.();
+      return;
+    }
+    this.#clearFillWarning = nodeHealth.raise({
+      check: 'bridge',
+      kind: 'at-risk',
+      subject: `the queue of bridge ${name}, part ${this.#part}`,
+      message: `it is ${Math.floor(fill * 100)} % full. A full queue makes devices wait, and misses plain events`,
+      remedy: fullQueueRemedy,
+    });
+  }
+
   /** Runs periodically and soon after any progress. A strict queue is saved even if unchanged, to renew the lease. */
   #check(): void {
     this.#alarm.set(this.#deps.clock.now() + checkIntervalMs);
     this.#sender.skip(this.leader.log.first, 'queue-limit');
     this.#connectOrClose();
     this.#updateWarning();
+    this.#updateFillWarning();
     if (this.#isSaving || !this.#isLeader() || !(this.#isChanged || this.leader.isStrict)) return;
     this.#isSaving = true;
     void this.#save()

@@ -1,8 +1,9 @@
 import { ClusterError, type ErrorCode, withoutCode } from '../../base/errors.ts';
 import { isBadMessage } from '../../base/failures.ts';
 import { retryWhile } from '../../base/time/retry.ts';
-import type { AppendQueue, AppendResult, NewRecord } from '../../state/streams/api/engine.ts';
+import { type AppendQueue, type AppendResult, isAtLimit, type NewRecord } from '../../state/streams/api/engine.ts';
 import type { RunningBridgeDeps } from './bridge-parts.ts';
+import { fullQueueRemedy } from './queue-fill.ts';
 
 type Results = readonly AppendResult[];
 
@@ -24,13 +25,19 @@ export class QueueWriter {
   readonly #stream: string;
   readonly #deps: RunningBridgeDeps;
   readonly #queue: AppendQueue;
-  #waitingCount = 0;
+  /** For each waiting record, oldest first: whether its sender retries it after a refusal. */
+  readonly #areRetried: boolean[] = [];
   #waitingBytes = 0;
   /**
    * Number of waiting records up to and including the last one that the stream may already have. While it is above 0,
    * appends must check for duplicate ids.
    */
   #possibleDuplicates = 0;
+  /**
+   * Set from a refusal at the stream's limit until no record waits. The waiting records are refused too, because they
+   * would overtake the refused ones, which their senders retry in order.
+   */
+  #limitError: ClusterError | undefined;
   /** The append of the most recent record. */
   #newest: Promise<unknown> | undefined;
   #clearWarning: (() => void) | undefined;
@@ -43,10 +50,10 @@ export class QueueWriter {
   }
 
   /**
-   * Resolves when the record is stored. Throws `overloaded`. `mayRepeat` means that another node may have stored the
-   * record already.
+   * Resolves when the record is stored. Throws `overloaded`. `isRetried` means that the sender repeats the record
+   * until it is stored. The stream may then have it already, and a refusal does not lose it.
    */
-  write(record: NewRecord, mayRepeat = false): Promise<unknown> {
+  write(record: NewRecord, isRetried = false): Promise<unknown> {
     // `intake` has the counters that all writers of the bridge share on this node: `arriving` counts the records that
     // wait in memory, and `missed` those that a queue has rejected.
     const { intake } = this.#deps;
@@ -57,9 +64,9 @@ export class QueueWriter {
       );
     }
     intake.arriving += 1;
-    this.#waitingCount += 1;
+    this.#areRetried.push(isRetried);
     this.#waitingBytes += record.value.length;
-    if (mayRepeat) this.#possibleDuplicates = this.#waitingCount;
+    if (isRetried) this.#possibleDuplicates = this.#areRetried.length;
     this.#newest = this.#queue.append(record);
     return this.#newest;
   }
@@ -84,22 +91,24 @@ export class QueueWriter {
 
   async #store(records: readonly NewRecord[], send: () => Promise<Results>): Promise<Results> {
     const { intake, log, name: bridge } = this.#deps;
-    const results = await this.#retry(records, send);
+    const limitError = this.#limitError;
+    const results = limitError ? records.map(() => ({ error: limitError })) : await this.#retry(records, send);
     const refusals = resultsToErrors(results);
     for (const { value } of records) this.#waitingBytes -= value.length;
-    this.#waitingCount -= records.length;
+    const areRetried = this.#areRetried.splice(0, records.length);
+    this.#limitError = this.#areRetried.length === 0 ? undefined : refusals.find(isAtLimit);
     this.#possibleDuplicates = Math.max(0, this.#possibleDuplicates - records.length);
     intake.arriving -= records.length;
-    intake.missed += refusals.length;
     const [error] = refusals;
     if (error !== undefined) {
+      intake.missed += results.filter((result, index) => 'error' in result && areRetried[index] !== true).length;
       log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.length, error: error.message });
     }
     this.#updateDiskWarning(refusals);
     return results;
   }
 
-  /** Raises or clears the warning that `scalebus status` shows while the stream rejects records because of its disk. */
+  /** Raises or clears the warning that `scalebus status` shows while the stream rejects records at its limit or for its disk. */
   #updateDiskWarning(refusals: readonly ClusterError[]): void {
     const { nodeHealth: concerns, name } = this.#deps;
     const diskError = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
@@ -112,7 +121,9 @@ export class QueueWriter {
       kind: 'stopped',
       subject: `bridge ${name}, stream ${this.#stream}`,
       message: `it has refused the last messages: ${withoutCode(diskError.message)}`,
-      remedy: 'check the limits of the stream and the disk of its node; the bridge continues when there is free space',
+      remedy: isAtLimit(diskError)
+        ? fullQueueRemedy
+        : 'check the disk of its node; the bridge continues when there is free space',
     });
   }
 

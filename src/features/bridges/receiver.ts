@@ -48,6 +48,11 @@ const letterHeadersBytesMax = 32 * 1024;
 const letterBytesMax = valueBytesMax - 1024;
 const remoteTopicHeader = 'scalebus-remote-topic';
 
+type MessageSource = 'server' | 'replay';
+
+/** The result of publishing a message. Unless it is a string, the message must become a dead letter. */
+type PublishResult = 'filtered' | 'published' | { readonly kind: 'unheard' | 'failed'; readonly reason: unknown };
+
 /**
  * Publishes on the bus the messages that a bridge receives from the external server. Each part of the bridge (a queue
  * with its connection) has one receiver, to which the open connection passes its batches. The `route` of a message is
@@ -55,7 +60,8 @@ const remoteTopicHeader = 'scalebus-remote-topic';
  *
  * Batches are processed one at a time, and only while the node is ready to publish. Every message is either published,
  * dropped (filtered, looped back, or a duplicate of a recent id), or stored as a dead letter for a later replay.
- * `deliver` resolves only after that, so the connector can then acknowledge the batch to the server.
+ * `deliver` resolves only after that, so the connector can then acknowledge the batch to the server. A message that
+ * nobody receives is *unheard*. It becomes a dead letter too, unless too many letters wait for a replay.
  *
  * With `ack: received`, publishing does not wait for the subscribers. Otherwise it waits until they have handled the
  * event. If replication is on, it waits until the streams, rules and bridges that select the topic have stored it.
@@ -70,6 +76,7 @@ export class Receiver {
   readonly #origin: string;
   readonly #recentIds = new BoundedMap<string, true>(idsMax);
   readonly #serialize = createSerializer();
+  #clearWarning: (() => void) | undefined;
   #isStopped = false;
 
   constructor(file: BridgeFile, deps: RunningBridgeDeps, dead: DeadLetters, origin: string) {
@@ -81,10 +88,10 @@ export class Receiver {
 
   /** Resolves when the messages may be acknowledged to the server. */
   deliver(batch: readonly ReceivedMessage[]): Promise<void> {
-    return this.#serialize(() => this.#deliverAll(batch));
+    return this.#serialize(() => this.#deliverAll(batch, 'server'));
   }
 
-  /** Publishes dead letters again. A letter whose subscription is gone stays a dead letter. */
+  /** Publishes dead letters again. A letter that is still unheard, or whose subscription is gone, stays one. */
   async replay(letters: readonly StreamEvent[]): Promise<void> {
     const currentFingerprints = this.#file.subscriptions.map(({ traits }) => traits);
     const batch: ReceivedMessage[] = [];
@@ -111,22 +118,25 @@ export class Receiver {
         ...(key === undefined ? {} : { key }),
       });
     }
-    await this.deliver(batch);
+    await this.#serialize(() => this.#deliverAll(batch, 'replay'));
+    this.#clearWarning?.();
   }
 
   stop(): void {
     this.#isStopped = true;
+    this.#clearWarning?.();
   }
 
-  async #deliverAll(batch: readonly ReceivedMessage[]): Promise<void> {
+  async #deliverAll(batch: readonly ReceivedMessage[], source: MessageSource): Promise<void> {
     for (let start = 0; start < batch.length; start += concurrencyMax) {
       while (!this.#isStopped && !this.#deps.canPublish()) await sleep(this.#deps.clock, 100);
       this.#checkRunning();
-      await Promise.all(batch.slice(start, start + concurrencyMax).map((message) => this.#processMessage(message)));
+      const messages = batch.slice(start, start + concurrencyMax);
+      await Promise.all(messages.map((message) => this.#processMessage(message, source)));
     }
   }
 
-  async #processMessage(message: ReceivedMessage): Promise<void> {
+  async #processMessage(message: ReceivedMessage, source: MessageSource): Promise<void> {
     const { received: counters } = this.#deps;
     const { topic, headers = {} } = message;
     // Only messages with the header `scalebus-id` are deduplicated. The ids that a server assigns are not used, because
@@ -137,19 +147,39 @@ export class Receiver {
     else if (readHops(headers).includes(loopMark(this.#origin, topic))) counters.looped += 1;
     else if (id !== undefined && !this.#remember(id)) counters.repeated += 1;
     else {
-      try {
-        const outcome = await this.#publish(route, message);
-        counters[outcome] += 1;
-      } catch (error) {
-        this.#recentIds.delete(id ?? '');
-        this.#checkRunning();
-        await this.#deadLetter(message, error);
+      const result = await this.#publish(route, message).catch(
+        (reason: unknown) => ({ kind: 'failed', reason }) as const,
+      );
+      if (typeof result === 'string') {
+        counters[result] += 1;
+        return;
       }
+      // Forget the id, or a replay would be skipped as a duplicate.
+      this.#recentIds.delete(id ?? '');
+      this.#checkRunning();
+      // A replayed letter only replaces itself, so the limit does not apply to it.
+      const isLimited = result.kind === 'unheard' && source === 'server';
+      if (isLimited && !(await this.#deadLetters.hasRoomForUnheard())) this.#dropUnheard();
+      else await this.#deadLetter(message, result.reason);
     }
   }
 
-  /** Maps a message and publishes it. `unheard` means that it was published, but had no subscriber. */
-  async #publish(route: Route, message: ReceivedMessage): Promise<'filtered' | 'published' | 'unheard'> {
+  #dropUnheard(): void {
+    const { received, nodeHealth, log, name: bridge } = this.#deps;
+    const stream = this.#deadLetters.name;
+    received.unheard += 1;
+    log.warn('a bridge drops messages that nobody receives, because too many dead letters wait', { bridge, stream });
+    this.#clearWarning = nodeHealth.raise({
+      check: 'bridge',
+      kind: 'lost',
+      subject: `bridge ${bridge}, stream ${stream}`,
+      message: 'it drops incoming messages that nobody receives, because too many dead letters wait for a replay',
+      remedy: `subscribe to their topics and use scalebus bridge replay ${bridge}, or exclude them with remoteTopic or where`,
+    });
+  }
+
+  /** Maps a message and publishes it. */
+  async #publish(route: Route, message: ReceivedMessage): Promise<PublishResult> {
     const { self, name } = this.#deps;
     const { payload, key, unreadable } = message;
     if (unreadable !== undefined) throw new ClusterError('damaged', unreadable);
@@ -173,11 +203,11 @@ export class Receiver {
     const value = route.value === undefined ? defaultValue : route.value(event);
     const options = key === undefined ? { headers } : { headers, key };
     const { durablePublisher: sinks } = this.#deps;
-    if (sinks !== undefined && this.#file.ack !== 'received') {
-      return (await this.#publishDurably(sinks, { topic, value, options })) > 0 ? 'published' : 'unheard';
-    }
-    const { local, nodes, groups } = await this.#publishConfirmed(topic, value, options);
-    return local + nodes + groups > 0 ? 'published' : 'unheard';
+    const receiverCount =
+      sinks !== undefined && this.#file.ack !== 'received'
+        ? await this.#publishDurably(sinks, { topic, value, options })
+        : countReceivers(await this.#publishConfirmed(topic, value, options));
+    return receiverCount > 0 ? 'published' : { kind: 'unheard', reason: `nobody subscribes to ${topic}` };
   }
 
   /**
@@ -285,6 +315,10 @@ function toBusHeaders({ id, headers }: ReceivedMessage): Record<string, string> 
   // A reply often has the headers of the message that caused it, which may have come from an edge.
   markAsDerived(all);
   return all;
+}
+
+function countReceivers({ local, nodes, groups }: Receipt): number {
+  return local + nodes + groups;
 }
 
 function fitsInHeader(text: string): boolean {

@@ -1,12 +1,13 @@
 import type { QueueLeader, Queues } from './bridge-parts.ts';
 import { ClusterError } from '../../base/errors.ts';
-import type { StreamEvent, StreamGap } from '../../state/streams/api.ts';
+import type { StreamDefinition, StreamEvent, StreamGap } from '../../state/streams/api.ts';
 import {
   type AppendResult,
   batchesToSlices,
   EventReader,
   findLogLag,
   type HostedStream,
+  isInherited,
   LogSource,
   type NewRecord,
   type NodeStreams,
@@ -21,16 +22,22 @@ export function createQueues(streams: NodeStreams): Queues {
   // and nodes of the cluster.
   const { self, directory, local, codec } = streams.parts;
   const leaders = new WeakMap<HostedStream, QueueLeader>();
+  const dataNodes = (): readonly string[] =>
+    [...directory.dataNodes().map(({ name }) => name), ...(local === undefined ? [] : [self])].toSorted();
   return {
     open: (name) => streams.open(name),
     has: (name) => streams.definitionOf(name) !== undefined,
-    define: async (name, definition) => {
+    define: async (name, requested) => {
       const localDefinition = local?.definitionOf(name);
+      const definition = withDefaultStrict(requested, localDefinition);
+      if (definition.strict === true && localDefinition?.strict !== true && dataNodes().length < 2) {
+        const remedy = 'start another one, or give queue.copies: 1 without whenSplit';
+        throw new ClusterError('unavailable', `a replicated queue needs two nodes with a data directory: ${remedy}`);
+      }
       if (localDefinition === undefined) await streams.defineExactly(name, definition);
       else if (!streams.hasDefinition(name, definition)) await streams.update(name, definition);
     },
-    dataNodes: () =>
-      [...directory.dataNodes().map(({ name }) => name), ...(local === undefined ? [] : [self])].toSorted(),
+    dataNodes,
     findLeader: (name) => {
       const hosted = local?.findHosted(name);
       if (hosted === undefined) return undefined;
@@ -48,6 +55,15 @@ export function createQueues(streams: NodeStreams): Queues {
       return hosted === undefined ? appendRemotely() : writeLocally(hosted, records);
     },
   };
+}
+
+/**
+ * A stream keeps its replication if a definition omits it. A queue must become strict, however, when `whenSplit: both`
+ * is removed from its bridge. A stream with the cluster's replication becomes strict by itself.
+ */
+function withDefaultStrict(requested: StreamDefinition, existing: StreamDefinition = {}): StreamDefinition {
+  if (requested.copies !== undefined || requested.strict !== undefined || isInherited(existing)) return requested;
+  return (existing.copies ?? 1) > 1 ? { ...requested, strict: true } : requested;
 }
 
 /**

@@ -94,7 +94,7 @@ function findLoss(before: RetentionLimits, after: HistoryDefinition): DataLoss {
  */
 function toRetentionLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): RetentionLimits {
   const { bytes = findSizeBytes(defaultQueueSize), whenFull } = database?.queue ?? {};
-  return { keepMs, keepSummariesMs, bytes: database === undefined || whenFull === 'refuse' ? undefined : bytes };
+  return { keepMs, keepSummariesMs, bytes: whenFull === 'drop-oldest' ? bytes : undefined };
 }
 
 /**

@@ -132,7 +132,7 @@ function findLimitRemedy(id: string, error: ClusterError | undefined): string | 
   }
   if (reason !== 'limit') return undefined;
   return id.startsWith('bridge ')
-    ? `Its queue is full, and has whenFull: refuse. Repair the server that it sends to (see scalebus bridge ls), or raise the limit of its queue. ${resumeHint}`
+    ? `Its queue is full. Repair the server that it sends to (see scalebus bridge ls), raise the limit of its queue, or give up the oldest messages with queue.whenFull: drop-oldest. ${resumeHint}`
     : `It is full, and has whenFull: refuse. Repair the consumer or bridge that reads it, or raise its limit. ${resumeHint}`;
 }
 

@@ -43,7 +43,7 @@ describe('a bridge on a full disk', function () {
   });
 
   it('frees the space of delivered messages, although it cannot store its position @slow', async () => {
-    const lab = await new BridgeLab().open({ queue: { bytes: 0x80_0000, when_full: 'refuse' } });
+    const lab = await new BridgeLab().open({ queue: { bytes: 0x80_0000 } });
     const { faults, names } = lab.cluster.disk('a');
     const { cluster, node, targets } = lab;
     const servers = targets.map((_, index) => `t${index}`);

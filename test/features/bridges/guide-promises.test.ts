@@ -131,8 +131,8 @@ describe('a bridge, as its guide says', () => {
   });
 
   for (const [queue, first, last] of [
-    [{}, false, true],
-    [{ whenFull: 'refuse' }, true, false],
+    [{}, true, false],
+    [{ whenFull: 'drop-oldest' }, false, true],
   ] as const) {
     it(`keeps its ${first ? 'oldest' : 'newest'} messages in a full queue with ${JSON.stringify(queue)}`, async () => {
       const lab = await new BridgeLab().open({ queue: { messages: 3, ...queue } });

@@ -5,6 +5,7 @@ import { metaHeader } from '../../../src/cluster/rpc/context-meta.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
 import { BridgeLab } from './bridge-lab.ts';
 
 /** A bridge whose server sends back all that it gets. */
@@ -54,6 +55,49 @@ describe('the subscriptions of a bridge', function () {
     failing.stop();
     assert.equal(await cluster.settle(node.bridges.replay('up')), 2);
     assert.equal((await lab.info()).received.published, 2);
+  });
+
+  for (const ack of ['stored', 'received']) {
+    it(`keep a message that nobody receives as a dead letter, until a replay finds a subscriber: ack ${ack}`, async () => {
+      const { lab, deliver } = await openEcho({ ack, subscription: [{ to: '/in' }] });
+      const { cluster, node } = lab;
+      await cluster.settle(deliver(['1', '2'].map(message)));
+      assert.deepEqual(await lab.deadReasons(), ['nobody subscribes to /in', 'nobody subscribes to /in']);
+      assert.equal(await cluster.settle(node.bridges.replay('up')), 2);
+      const got: unknown[] = [];
+      node.bus.subscribe('/in', ({ value }) => void got.push(value));
+      assert.equal(await cluster.settle(node.bridges.replay('up')), 2);
+      assert.equal(await cluster.settle(node.bridges.replay('up')), 0);
+      assert.deepEqual(got, [1, 2]);
+    });
+  }
+
+  it('drop unheard messages with a warning before they would evict other dead letters', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: '/in', decode: 'json' }] });
+    const { cluster, node } = lab;
+    const sendUnheard = async (count: number): Promise<void> => {
+      for (let n = 0; n < count; n += 1) await cluster.settle(deliver([message(`"${'x'.repeat(1000)}"`)]));
+    };
+    const listWarnings = (): string[] =>
+      healthOf(node)
+        .listRaisedWarnings()
+        .map(({ kind, subject }) => `${kind} ${subject}`);
+    await cluster.settle(deliver([message('{')]));
+    await cluster.settle(node.streams.update('bridge.up.dead', { retention: { bytes: 100_000 } }));
+    await sendUnheard(100);
+    const { dead, unheard } = (await lab.info()).received;
+    assert.ok(dead > 10 && dead < 15, `${dead} dead letters`);
+    assert.deepEqual([dead + unheard, listWarnings()], [101, ['lost bridge up, stream bridge.up.dead']]);
+    await cluster.settle(deliver([message('[')]));
+    assert.equal((await lab.deadReasons()).length, dead + 1, 'the limit does not apply to a failed message');
+
+    // A replay that still finds no subscriber loses none of them.
+    assert.equal(await cluster.settle(node.bridges.replay('up')), dead + 1);
+    const subscription = node.bus.subscribe('/in', () => undefined);
+    assert.equal(await cluster.settle(node.bridges.replay('up')), dead + 1);
+    subscription.stop();
+    await sendUnheard(1);
+    assert.deepEqual([(await lab.info()).received.unheard, listWarnings()], [unheard, []]);
   });
 
   it('do not let a message choose the account that is charged for it', async () => {
@@ -115,8 +159,7 @@ describe('the subscriptions of a bridge', function () {
       const lab = new BridgeLab();
       lab.targets[0].retained = Array.from({ length: count }, (_, n) => `state/${n}`);
       await lab.open({ forwards: [], subscription: [{ remoteTopic: 'state/#', to: '/in' }] });
-      const { published, unheard } = (await lab.info()).received;
-      assert.equal(published + unheard, count);
+      assert.equal((await lab.info()).received.dead, count);
       assert.equal(lab.logged.filter((line) => line.includes('max_queued_messages')).length, warnings);
     });
   }

@@ -345,7 +345,8 @@ describe('a grace period @slow', () => {
 
   it('begins when a first document takes over the queue of a bridge', async () => {
     await site.settle(site.any.streams.define('bridge.b', { retention: { bytes: '1GiB', untilAcknowledged: true } }));
-    const text = "{ kind: bridge, name: b, server: 'mqtt://a:1', forwards: [/in/*], queue: { messages: 2 } }";
+    const queue = '{ messages: 2, whenFull: drop-oldest }';
+    const text = `{ kind: bridge, name: b, server: 'mqtt://a:1', forwards: [/in/*], queue: ${queue} }`;
     const [change] = (await site.apply(text)).changes;
     assert.deepEqual(
       [change?.deletes, typeof change?.undoUntilMs],
@@ -367,14 +368,14 @@ describe('a grace period @slow', () => {
   it('retains the queue of a bridge', async () => {
     const bridgeOf = (queue: string): string =>
       `{ kind: bridge, name: b, server: 'mqtt://a:1', forwards: [/in/*], queue: { ${queue} } }`;
-    await site.apply(bridgeOf(''));
+    await site.apply(bridgeOf('whenFull: drop-oldest'));
     for (let n = 0; n < 10; n += 1) await site.report('/in/0', n);
-    const { changes } = await site.apply(bridgeOf('messages: 2'));
+    const { changes } = await site.apply(bridgeOf('messages: 2, whenFull: drop-oldest'));
     assert.deepEqual(
       [changes[0]?.deletes, await site.countRecords('bridge.b')],
       [['all but the newest 2 queued messages'], 10],
     );
-    await site.apply(bridgeOf('messages: 2'), { purge: true });
+    await site.apply(bridgeOf('messages: 2, whenFull: drop-oldest'), { purge: true });
     assert.equal(await site.countRecords('bridge.b'), 2);
   });
 

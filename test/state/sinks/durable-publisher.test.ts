@@ -146,8 +146,8 @@ describe('state/sinks', () => {
     assert.equal(durablePublisherOf(cluster.node('b'))?.isNeeded('/in/x'), false);
   });
 
-  it('continues despite the full queue of a bridge whose server is down, and waits for a stream that refuses @slow', async () => {
-    const fields = { server: 'tcp://nowhere', queue: { messages: 2 }, forwards: ['/in/**'] };
+  it('continues despite a full queue that drops its oldest messages, and waits for a stream that refuses @slow', async () => {
+    const fields = { server: 'tcp://nowhere', queue: { messages: 2, whenFull: 'drop-oldest' }, forwards: ['/in/**'] };
     await cluster.settle(Promise.all(names.map((name) => cluster.node(name).bridges.start('up', fields))));
     for (let value = 0; value < 6; value += 1) assert.equal(await keep('b', value), 'kept');
     const { streams } = cluster.node('a');

@@ -144,10 +144,11 @@ function readRules(top: Fields): BridgeRules {
     whenSplit,
     ...rules
   } = top.parseGroup(deliveryFields);
-  // Queue options that the file omits get the same defaults as for any stream. `whenSplit: one` makes the queue
-  // `strict`: only one side of a network partition sends from it, which needs two replicas (`copies`).
-  const strict = whenSplit === undefined ? undefined : whenSplit === 'one';
   const { bytes, messages: events, age: ageMs, whenFull, copies } = queue;
+  // A `strict` queue sends from only one side of a network partition, and acknowledges only what two replicas have. A
+  // file with neither field leaves both to the cluster, whose replicated streams are strict too.
+  const hasReplicas = copies !== undefined && copies > 1;
+  const strict = whenSplit === undefined ? hasReplicas || undefined : whenSplit === 'one';
   if (strict === true && copies === 1) throw (top.group('queue') ?? top).fault('copies', 'give 2 with whenSplit: one');
   return {
     ...rules,

@@ -26,9 +26,9 @@ const tlsFields = fields({
 const queueFields = fields({
   /** Maximum size of the queue. @defaultValue `1GiB` */
   bytes: size(),
-  /** What happens when the queue is full. @defaultValue `drop-oldest` */
+  /** What happens when the queue is full: `refuse` makes devices wait, and `drop-oldest` loses reports. @defaultValue `refuse` */
   whenFull: choice(['drop-oldest', 'refuse']),
-  /** Number of nodes that store the queue. @defaultValue 1; with the node option `copies`, its value */
+  /** Number of nodes that store the queue. @defaultValue the cluster's number of replicas */
   copies: count({ max: 3 }),
 });
 

@@ -27,7 +27,7 @@ export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clo
       message: `It has ${Math.min(100, Math.floor(fraction * 100))} % of its ${bytesMax} bytes. A full inbox refuses reports and writes.`,
       remedy: streams.isAtEdge
         ? 'Connect the edge to its hub, or raise inboxMax of the history.'
-        : 'If the history cannot compact, end the cause. Otherwise write more slowly, or give some products a history of their own.',
+        : 'Raise inboxMax of the history to gain time. If it cannot compact, end the cause. Otherwise write more slowly, or give some products a history of their own.',
     });
   });
   return () => {

@@ -21,6 +21,7 @@ export { LogSource } from '../reading/log-source.ts';
 export { mergeSources } from '../reading/merge-sources.ts';
 export { PendingSource } from '../reading/pending-source.ts';
 export { RemoteChunks } from '../remote-streams.ts';
+export { isInherited } from '../replication-settings.ts';
 export { isAtLimit } from '../stream-leader.ts';
 export type { AppendResult, ChunkSource, NewRecord, Transfer } from '../stream-host.ts';
 export { findLogLag } from '../stream-lags.ts';

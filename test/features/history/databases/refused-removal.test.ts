@@ -182,7 +182,7 @@ describe('a removal that the database of a history rejects @slow', function refu
   });
 
   it('survives a restart after the queue has reached its limit, and stays in the status', async () => {
-    const plant = await Plant.open(['a'], { bytes: '1MiB' });
+    const plant = await Plant.open(['a'], { bytes: '1MiB', whenFull: 'drop-oldest' });
     await plant.write('a/1', 60_000, 2);
     await plant.flood('a/2', 100);
     await plant.pass(5000);
@@ -365,7 +365,7 @@ describe('a removal that the database of a history rejects @slow', function refu
   });
 
   it('reports and counts the later readings that their full stream drops, while it is still rejected', async () => {
-    const plant = await Plant.open(['a'], { bytes: '1MiB' });
+    const plant = await Plant.open(['a'], { bytes: '1MiB', whenFull: 'drop-oldest' });
     for (let at = 0; at < 150; at += 1) {
       await plant.write('a/1', 2000 + at, 'z'.repeat(16_000));
       await plant.pass(200);
@@ -382,7 +382,7 @@ describe('a removal that the database of a history rejects @slow', function refu
   });
 
   it('loses no later reading that their full stream rejects', async () => {
-    const plant = await Plant.open(['a'], { bytes: '1MiB', whenFull: 'refuse' });
+    const plant = await Plant.open(['a'], { bytes: '1MiB' });
     let count = 0;
     for (; count < 300 && !plant.warnings.join().includes('cannot set aside'); count += 1) {
       await plant.write('a/1', 2000 + count, 'z'.repeat(16_000));
