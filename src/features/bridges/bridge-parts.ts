@@ -129,15 +129,10 @@ export interface BridgeDeps {
    */
   readonly preferAsLeader: (queue: string) => () => void;
   /**
-   * Publishes an event, and waits until its *sinks* have stored it. These are the streams, rules and bridges whose
-   * patterns match its topic. Defined only if replication is on.
+   * The *sinks* of an event are the streams, rules and bridges that must store it before it is acknowledged. The bridge
+   * registers as one, and waits for those of the messages that it receives.
    */
-  readonly durablePublisher?: Sinks | undefined;
-  /**
-   * Registers the bridge as a sink, so that a device report is only acknowledged once the bridge has stored it. Defined
-   * even if this node has replication off, because other nodes may have it on.
-   */
-  readonly sinkRegistry?: Pick<Sinks, 'claim' | 'remove'>;
+  readonly sinks: Pick<Sinks, 'claim' | 'remove' | 'keep'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -82,7 +82,7 @@ export class Intake {
       await this.withdraw();
       return;
     }
-    const { bus, logger, name, sinkRegistry: claims } = this.#deps;
+    const { bus, logger, name, sinks } = this.#deps;
     const group = `bridge-${name}-${file.intake}`;
     this.#subscription?.update(patterns);
     this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event, busArrival), {
@@ -99,7 +99,7 @@ export class Intake {
     // a query or a removal, the history waits until the bridge's queue is sent, and that would miss the reports in a
     // backlog.
     const takesBacklog = file.connectorState === undefined || undefined;
-    this.#sinkRegistration = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
+    this.#sinkRegistration = sinks.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
     });
@@ -311,15 +311,13 @@ export class Intake {
 
   /**
    * Warns that events from a node may have been lost. This is not certain, because the bus reports a gap for every lost
-   * node, even if nothing was in flight. With replication, acknowledged device reports are safe, because they reach the
-   * bridge as a sink and not through the bus.
+   * node, even if nothing was in flight. Acknowledged device reports are safe, because they reach the bridge as a sink
+   * and not through the bus.
    */
   #onGap(node: string): void {
-    const { log, durablePublisher: sinks, name: bridge } = this.#deps;
-    const warning = `events of node ${node} may have been lost on their way to this node`;
-    const exception =
-      ', but no acknowledged report of a device if all nodes have a data directory and the option copies';
-    log.warn('a bridge may miss events', { bridge, reason: sinks === undefined ? warning : warning + exception });
+    const { log, name: bridge } = this.#deps;
+    const reason = `events of node ${node} may have been lost on their way to this node, but no acknowledged report of a device`;
+    log.warn('a bridge may miss events', { bridge, reason });
   }
 
   #recordMissed(count: number, reason: string): void {

@@ -12,7 +12,7 @@ import type { RuleFunctions } from '../../expression/api.ts';
 import type { Secrets } from '../../base/secrets.ts';
 import { createTlsDialer } from '../../io/transport/tls-connections.ts';
 import type { NodeStreams } from '../../state/streams/api/engine.ts';
-import { durablePublisherOf, nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
 import { healthOf } from '../../host/node-health.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { lagsOf } from '../../host/lags.ts';
@@ -124,7 +124,7 @@ export class NodeBridges {
     if (reason === 'moved') intake?.handOver();
     // A bridge is registered as a sink, for which the acknowledgements of device reports wait. Deleting it removes that
     // registration for all nodes, and otherwise only this node's is withdrawn.
-    const sinkRemoved = reason === 'deleted' ? this.#shared.sinkRegistry?.remove('bridge', name) : intake?.withdraw();
+    const sinkRemoved = reason === 'deleted' ? this.#shared.sinks.remove('bridge', name) : intake?.withdraw();
     await Promise.all([sinkRemoved, this.stop(name)]);
   }
 
@@ -212,8 +212,7 @@ function createBridgeDeps({ node, streams, secrets }: NodeBridgesDeps, peers: Br
     queues: createQueues(streams),
     preferAsLeader: (queue) =>
       streams.local === undefined ? () => undefined : streams.parts.directory.preferAsLeader(queue),
-    durablePublisher: durablePublisherOf(node),
-    sinkRegistry: nodeSinksOf(node),
+    sinks: nodeSinksOf(node),
     clock,
     random: random.fork('bridges'),
     logger,

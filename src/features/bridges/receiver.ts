@@ -23,9 +23,8 @@ import { joinFingerprints } from './machine/past-forwards.ts';
 import { findRouteAfterEdit } from './machine/route-traits.ts';
 import { valueBytesMax } from '../../io/storage/machine/record-writer.ts';
 import type { ReceivedMessage } from './api/bridge.ts';
-import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
+import type { BusEvent, Receipt } from '../../cluster/bus/api.ts';
 import type { Draft } from '../../cluster/bus/hooks.ts';
-import type { DurablePublisher } from '../../state/sinks/api.ts';
 import type { StreamEvent } from '../../state/streams/api.ts';
 import type { RunningBridgeDeps } from './bridge-parts.ts';
 import type { DeadLetters } from './dead-letters.ts';
@@ -64,7 +63,7 @@ type PublishResult = 'filtered' | 'published' | { readonly kind: 'unheard' | 'fa
  * nobody receives is *unheard*. It becomes a dead letter too, unless too many letters wait for a replay.
  *
  * With `ack: received`, publishing does not wait for the subscribers. Otherwise it waits until they have handled the
- * event. If replication is on, it waits until the streams, rules and bridges that select the topic have stored it.
+ * event, and the streams, rules and bridges that select the topic have stored it.
  */
 export class Receiver {
   readonly #file: BridgeFile;
@@ -180,7 +179,7 @@ export class Receiver {
 
   /** Maps a message and publishes it. */
   async #publish(route: Route, message: ReceivedMessage): Promise<PublishResult> {
-    const { self, name } = this.#deps;
+    const { self, name, bus } = this.#deps;
     const { payload, key, unreadable } = message;
     if (unreadable !== undefined) throw new ClusterError('damaged', unreadable);
     const headers = toBusHeaders(message);
@@ -202,11 +201,10 @@ export class Receiver {
     const defaultValue = topic.startsWith('/mqtt/') ? payload : decoded;
     const value = route.value === undefined ? defaultValue : route.value(event);
     const options = key === undefined ? { headers } : { headers, key };
-    const { durablePublisher: sinks } = this.#deps;
     const receiverCount =
-      sinks !== undefined && this.#file.ack !== 'received'
-        ? await this.#publishDurably(sinks, { topic, value, options })
-        : countReceivers(await this.#publishConfirmed(topic, value, options));
+      this.#file.ack === 'received'
+        ? countReceivers(bus.publish(topic, value, options))
+        : await this.#publishDurably({ topic, value, options });
     return receiverCount > 0 ? 'published' : { kind: 'unheard', reason: `nobody subscribes to ${topic}` };
   }
 
@@ -219,11 +217,11 @@ export class Receiver {
   }
 
   /**
-   * Publishes with replication, and retries until the event is stored or finally rejected. Only a rejection causes a
+   * Publishes, and retries until the event is stored or finally rejected. Only a rejection causes a
    * dead letter. Returns the number of receivers.
    */
-  async #publishDurably(sinks: DurablePublisher, { topic, value, options }: Draft): Promise<number> {
-    const { clock, newId } = this.#deps;
+  async #publishDurably({ topic, value, options }: Draft): Promise<number> {
+    const { clock, newId, sinks } = this.#deps;
     const { ackTimeoutMs: timeoutMs, sending } = this.#file;
     const id = newId();
     for (let attempt = 0; ; attempt += 1) {
@@ -231,33 +229,6 @@ export class Receiver {
       if (outcome.kind === 'kept') return outcome.reached;
       if (outcome.kind === 'refused') throw outcome.error;
       await sleep(clock, Math.min(retryDelayMaxMs, retryDelayMs(sending, attempt)));
-      this.#checkRunning();
-    }
-  }
-
-  /**
-   * Publishes without replication. If a subscriber's node is lost, the publish is retried. If a handler throws, it is
-   * not, because the handler would probably throw again while all later messages wait.
-   */
-  async #publishConfirmed(topic: string, value: unknown, options: PublishOptions): Promise<Receipt> {
-    const { bus, clock } = this.#deps;
-    const { ack, ackTimeoutMs, sending } = this.#file;
-    if (ack === 'received') return bus.publish(topic, value, options);
-    for (let attempt = 1; ; attempt += 1) {
-      const report = await bus.publishConfirmed(topic, value, {
-        ...options,
-        level: 'handled',
-        timeoutMs: ackTimeoutMs,
-      });
-      const { missing, dropped, confirmed } = report;
-      // A retry that has reached nobody is no success: the subscriber that missed the first attempt may still be
-      // offline.
-      const isReceived = attempt === 1 || confirmed.length + report.local > 0;
-      if (missing.length + dropped === 0 && isReceived) return report;
-      if (attempt >= sending.attempts || missing.some(({ why }) => why === 'handler-failed')) {
-        throw new Error(`${topic} was not handled${missing.map(({ node, why }) => `; ${node}: ${why}`).join('')}`);
-      }
-      await sleep(clock, retryDelayMs(sending, attempt - 1));
       this.#checkRunning();
     }
   }

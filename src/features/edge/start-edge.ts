@@ -29,7 +29,6 @@ import { defaultAwayMaxMs, type ResolvedEdgeOptions } from './options.ts';
 import type { StatusParts } from './directory/edge-status.ts';
 import { edgeMetrics } from './edge-metrics.ts';
 import type { OutboxParts } from './outbox/outbox-sender.ts';
-import { replicationOptionOf } from '../../host/replication-factor.ts';
 import { createGroupFinder } from './topic-groups.ts';
 
 export interface EdgeDeps {
@@ -71,7 +70,6 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     awayMaxMs: options.awayMaxMs ?? defaultAwayMaxMs,
     node: host.name,
     streams,
-    isReplicated: replicationOptionOf(host) !== undefined,
     clock,
     logger,
     health: healthOf(host),

@@ -45,7 +45,7 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
   historyNotesOf(host).switchOn((product) => histories.find(product) !== undefined);
   const definition = findNodeDefinition(host.options.history);
   const starting = definition && retryStart(host, () => histories.run(definition));
-  // With replication, do not wait for the first attempt. It needs the registry and other nodes, which are available
+  // With several replicas, do not wait for the first attempt. It needs the registry and other nodes, which are available
   // only after this node has started.
   if (starting && replicationFactorOf(host) === undefined) {
     await endsInTime(host.parts.clock, firstStartMs, starting.firstTry);

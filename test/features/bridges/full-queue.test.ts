@@ -3,15 +3,13 @@ import { must } from '../../../src/base/assert.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import type { KeepOutcome } from '../../../src/state/sinks/api.ts';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
-import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { runRuleText } from '../rules/cluster-rules.ts';
 import { BridgeLab } from './bridge-lab.ts';
 
-const options = { registry: true, copies: 1 } as const;
 const upTo = (length: number): string[] => Array.from({ length }, (_, index) => String(index + 1));
 
 async function openPaused(queue: object): Promise<BridgeLab> {
-  const lab = await new BridgeLab().open({ queue }, options);
+  const lab = await new BridgeLab().open({ queue });
   await lab.cluster.settle(lab.node.bridges.pause('up'));
   return lab;
 }
@@ -64,7 +62,7 @@ describe('a full queue of a bridge', function () {
 
   it('keeps the order of the reports that wait while it drains', async () => {
     const names = ['a', 'b', 'c'];
-    const lab = await new BridgeLab(names).open({ rate: 300, queue: { messages: 50 } }, withReplication(names));
+    const lab = await new BridgeLab(names).open({ rate: 300, queue: { messages: 50 } });
     // On slow disks, the queue gets space while one batch is being refused and the next one already waits.
     for (const name of names) lab.cluster.disk(name).faults.delayMaxMs = 50;
     const outcomes: Promise<KeepOutcome>[] = [];
@@ -111,7 +109,7 @@ describe('a full queue of a bridge', function () {
     const { cluster } = lab;
     await reportAll(lab, [1, 2, 3]);
     await cluster.settle(cluster.stop('a'));
-    await cluster.startAll({ data: 'data', ...options });
+    await cluster.startAll({ data: 'data' });
     await lab.apply({ queue: { messages: 3 } });
     assert.deepEqual(await reportAll(lab, [4]), ['retry']);
     await cluster.settle(lab.node.bridges.resume('up'));

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { healthOf } from '../../../src/host/node-health.ts';
-import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { BridgeLab } from './bridge-lab.ts';
 
 const names = ['a', 'b', 'c'];
@@ -16,7 +15,7 @@ describe('the replicated queue of a bridge', function () {
 
   it('is strict unless its file says whenSplit: both, and so are its dead letters', async () => {
     const forwards = [{ from: '/plant/**', value: 'value.missing.field' }];
-    const lab = await new BridgeLab(names).open({ whenSplit: 'both', queue: { copies: 2 } }, withReplication(names));
+    const lab = await new BridgeLab(names).open({ whenSplit: 'both', queue: { copies: 2 } });
     assert.deepEqual(await readReplication(lab), [2, false]);
     await lab.apply({ queue: { copies: 2 }, forwards });
     assert.deepEqual(await readReplication(lab), [2, true]);
@@ -30,8 +29,7 @@ describe('the replicated queue of a bridge', function () {
   });
 
   it('names what is missing on a lone node, and keeps its messages until the file is changed', async () => {
-    const options = { registry: true, copies: 1 } as const;
-    const lab = await new BridgeLab().open({ whenSplit: 'both', queue: { copies: 2 } }, options);
+    const lab = await new BridgeLab().open({ whenSplit: 'both', queue: { copies: 2 } });
     const listWarnings = (): string[] =>
       healthOf(lab.node)
         .listRaisedWarnings()

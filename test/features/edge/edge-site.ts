@@ -18,12 +18,10 @@ export class EdgeSite extends EdgePair {
   readonly #fleet = new SimFleet(this.cluster);
   readonly #devices = new Map<string, SimDevice>();
 
-  constructor({ account, hubNode, edgeNode, ...options }: PairOptions = {}) {
+  constructor({ account, ...options }: PairOptions = {}) {
     super(7, {
       ...options,
       account: { publish: ['/device/**', '/alarm/**'], ...account },
-      hubNode: { registry: true, ...hubNode },
-      edgeNode: { registry: true, ...edgeNode },
     });
     this.cluster.objectSlots = 4;
   }

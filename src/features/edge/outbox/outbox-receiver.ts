@@ -36,7 +36,7 @@ interface PendingEvent {
 /** An event of this age is published with the time at which the edge received it. */
 const delayedMsMin = 1000;
 /**
- * How long a delayed event waits for its subscribers, without replication. That keeps a backlog from overflowing their
+ * How long a delayed event without sinks waits for its subscribers. That keeps a backlog from overflowing their
  * queues, while a stuck subscriber can only slow the edge down to one window in this time.
  */
 const handledWaitMs = 1000;
@@ -46,7 +46,7 @@ const lastAcceptedOf = perNode('accepted from edges', () => new BoundedMap<strin
 
 /**
  * Publishes the device messages from the outbox of an edge at its hub, for the duration of one live link. It
- * acknowledges them as a gateway acknowledges a device: with replication, when all their sinks have them.
+ * acknowledges them as a gateway acknowledges a device: when all their sinks have them.
  */
 export class OutboxReceiver {
   readonly #host: FeatureHost;
@@ -127,7 +127,7 @@ export class OutboxReceiver {
         return outcome.kind === 'retry' ? outcome.error.message : undefined;
       });
     }
-    // Without replication, no earlier event can still fail, so a repetition is recognized from now on.
+    // At a hub without data, no earlier event can still fail, so a repetition is recognized from now on.
     if (sinks === undefined) this.#accept(entry);
     if (!isDelayed) return void clusterParts.bus.publish(topic, value, options);
     const confirm = { ...options, level: 'handled', timeoutMs: handledWaitMs } as const;

@@ -12,8 +12,9 @@ import { findReceivedMs, outboxStream, outdatedHeader } from '../../../cluster/a
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.ts';
 import type { NodeHealth } from '../../../host/node-health.ts';
 import type { Codec } from '../../../io/codec/api.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
 import type { Counter } from '../../../io/metrics/api.ts';
-import type { StreamEvent, StreamGap, StreamSettings } from '../../../state/streams/api.ts';
+import type { StreamEvent, StreamGap } from '../../../state/streams/api.ts';
 import type { NodeStreams } from '../../../state/streams/api/engine.ts';
 import type { ByteThrottle } from '../byte-throttle.ts';
 import type { BacklogIndex } from './backlog-index.ts';
@@ -25,8 +26,6 @@ import { toOutboxTopics } from './outbox-topics.ts';
 export interface OutboxParts {
   readonly node: string;
   readonly streams: NodeStreams;
-  /** Whether the acknowledgement of a report waits for the streams that record it (the node option `copies`). */
-  readonly isReplicated: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly health: NodeHealth;
@@ -148,19 +147,20 @@ export class OutboxSender {
     }
   }
 
-  /** Creates the stream, or adapts its topics to the account. Other settings that an operator has changed stay. */
+  /**
+   * Creates the stream, or adapts its topics to the account. Limits that an operator has changed stay, but a weaker
+   * `sync` does not, because the acknowledgements of reports rely on this stream.
+   */
   async #define(): Promise<void> {
-    const { streams, isReplicated } = this.#parts;
+    const { streams } = this.#parts;
     const [existing, topics] = [streams.definitionOf(outboxStream), this.#topics];
-    const initial: StreamSettings = {
-      retention: { untilAcknowledged: true, bytes: outboxBytesMax },
-      // Without replication no acknowledgement waits for the stream, so a sync for each report would only wear the disk.
-      ...(!isReplicated && { sync: 'interval' }),
-    };
     try {
-      if (existing === undefined) await streams.defineIfAbsent(outboxStream, { ...initial, topics });
-      else if ((existing.topics ?? []).join() !== topics.join()) {
-        await streams.update(outboxStream, { ...existing, topics });
+      if (existing === undefined) {
+        const retention = { untilAcknowledged: true, bytes: outboxBytesMax };
+        await streams.defineIfAbsent(outboxStream, { retention, topics });
+      } else if ((existing.topics ?? []).join() !== topics.join() || existing.sync !== undefined) {
+        const { retention, whenFull } = existing;
+        await streams.update(outboxStream, withoutUndefined({ retention, whenFull, topics }));
       }
     } catch (error) {
       this.#isRecording = false;

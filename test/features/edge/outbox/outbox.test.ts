@@ -58,169 +58,176 @@ async function readNumbers(site: EdgeSite): Promise<readonly unknown[]> {
   return (await site.values('hub', 'all')).filter((value) => typeof value === 'object').map(numberOf);
 }
 
-for (const [mode, node] of [
-  ['without replication', {}],
-  ['with replication', { copies: 1 }],
-] as const) {
-  describe(`the reports of an edge ${mode} @slow`, () => {
-    let site: EdgeSite;
-    beforeEach(async () => {
-      site = new EdgeSite({ account: { publish: ['/device/**'] }, hubNode: node, edgeNode: node });
-      await site.start();
-    });
-    afterEach(() => site.stop());
+describe('the reports of an edge @slow', () => {
+  let site: EdgeSite;
+  beforeEach(async () => {
+    site = new EdgeSite({ account: { publish: ['/device/**'] } });
+    await site.start();
+  });
+  afterEach(() => site.stop());
 
-    it('reach a rule of the hub although the edge has one of that name, but only one member of a group', async () => {
-      for (const side of ['hub', 'edge'] as const) await site.apply(side, leakRule());
-      const [changes, atHub, atEdge] = [
-        collectChanges(site.hub),
-        collectNumbers(site.hub, 'billing'),
-        collectNumbers(site.edge, 'billing'),
-      ];
-      await site.cluster.pass(40_000);
-      await site.report('leak/k1', { wet: true, n: 0 }, 1000);
-      assert.deepEqual([changes.map(({ key }) => key), atHub, atEdge], [['k1'], [], [0]]);
-    });
+  it('reach a rule of the hub although the edge has one of that name, but only one member of a group', async () => {
+    for (const side of ['hub', 'edge'] as const) await site.apply(side, leakRule());
+    const [changes, atHub, atEdge] = [
+      collectChanges(site.hub),
+      collectNumbers(site.hub, 'billing'),
+      collectNumbers(site.edge, 'billing'),
+    ];
+    await site.cluster.pass(40_000);
+    await site.report('leak/k1', { wet: true, n: 0 }, 1000);
+    assert.deepEqual([changes.map(({ key }) => key), atHub, atEdge], [['k1'], [], [0]]);
+  });
 
-    it('raise and clear the alarms of the hub with their true times after a cut', async () => {
-      await site.apply('hub', leakRule('raise: value.properties.wet, for: 20s'));
-      const changes = collectChanges(site.hub);
-      await site.report('leak/ended', { wet: true }, 40_000);
+  it('raise and clear the alarms of the hub with their true times after a cut', async () => {
+    await site.apply('hub', leakRule('raise: value.properties.wet, for: 20s'));
+    const changes = collectChanges(site.hub);
+    await site.report('leak/ended', { wet: true }, 40_000);
+    await site.cut();
+    const startMs = site.nowMs;
+    await site.report('leak/ended', { wet: false });
+    for (const id of ['lasting', 'inside', 'short']) await site.report(`leak/${id}`, { wet: true });
+    // More reports than fit into one window lie between the start of the short leak and its end.
+    for (const n of upTo(1200)) await site.report('other/o', { n });
+    const shortEndMs = site.nowMs;
+    assert.ok(shortEndMs - startMs < 19_000);
+    await site.report('leak/short', { wet: false }, startMs + 60_000 - site.nowMs);
+    await site.report('leak/inside', { wet: false }, 120_000);
+    await site.mend(60_000);
+    const timeline = changes
+      .slice(1)
+      .map(({ key, change, atMs }) => `${key} ${change} ${Math.round((atMs - startMs) / 1000) + 0}`);
+    assert.deepEqual(timeline.toSorted(), [
+      'ended cleared 0',
+      'inside cleared 60',
+      'inside raised 20',
+      'lasting raised 20',
+    ]);
+  });
+
+  for (const [when, restarts] of [
+    ['at a hub that keeps running', 0],
+    ['at a restarted hub', 1],
+    ['at a hub that restarts again during a second cut', 2],
+  ] as const) {
+    it(`raise and clear each alarm of a long backlog ${when}`, async () => {
+      await site.apply('hub', leakRule());
+      await site.apply('hub', '{ kind: stream, name: alarms, topics: [/alarm/leak/*] }');
+      await site.report('leak/k1', { wet: false }, 40_000);
       await site.cut();
+      for (const n of upTo(5000)) await site.report('other/o', { n });
+      for (const wet of [true, false, true]) await site.report('leak/k1', { wet }, 10_000);
+      const firstMs = site.nowMs - 30_000;
+      if (restarts > 0) await restartHub(site);
+      await mendUntilFetched(site, 'leak/k1');
+      if (restarts > 1) {
+        await site.cut();
+        await restartHub(site);
+        await site.mend(0);
+      }
+      await site.cluster.pass(120_000);
+      const changes = (await site.values('hub', 'alarms')).filter((value) => isAlarm(value));
+      assert.deepEqual(
+        changes.map(({ change, atMs }) => `${change} ${Math.round((atMs - firstMs) / 5000) * 5 + 0}`),
+        ['raised 0', 'cleared 10', 'raised 20'],
+      );
+    });
+  }
+
+  for (const isRestarted of [false, true]) {
+    it(`end a \`for\` at its true time if the hub ${isRestarted ? 'was down' : 'kept running'} meanwhile`, async () => {
+      await site.apply('hub', leakRule('raise: value.properties.wet, for: 20s'));
+      await site.apply('hub', '{ kind: stream, name: alarms, topics: [/alarm/leak/*] }');
+      await site.report('other/o', { n: 0 }, 40_000);
       const startMs = site.nowMs;
-      await site.report('leak/ended', { wet: false });
-      for (const id of ['lasting', 'inside', 'short']) await site.report(`leak/${id}`, { wet: true });
-      // More reports than fit into one window lie between the start of the short leak and its end.
-      for (const n of upTo(1200)) await site.report('other/o', { n });
-      const shortEndMs = site.nowMs;
-      assert.ok(shortEndMs - startMs < 19_000);
-      await site.report('leak/short', { wet: false }, startMs + 60_000 - site.nowMs);
-      await site.report('leak/inside', { wet: false }, 120_000);
-      await site.mend(60_000);
-      const timeline = changes
-        .slice(1)
-        .map(({ key, change, atMs }) => `${key} ${change} ${Math.round((atMs - startMs) / 1000) + 0}`);
-      assert.deepEqual(timeline.toSorted(), [
-        'ended cleared 0',
-        'inside cleared 60',
-        'inside raised 20',
+      await site.report('leak/before', { wet: true }, 1000);
+      site.cluster.network.faults.isolate('edge');
+      for (const id of ['ended', 'lasting', 'short']) await site.report(`leak/${id}`, { wet: true });
+      if (isRestarted) await site.settle(site.cluster.stop('hub'), 60_000);
+      await site.cluster.pass(startMs + 10_000 - site.nowMs);
+      await site.report('leak/short', { wet: false }, 20_000);
+      for (const id of ['before', 'ended']) await site.report(`leak/${id}`, { wet: false });
+      await site.cluster.pass(60_000);
+      if (isRestarted) await site.startHub();
+      await site.mend(120_000);
+      assert.deepEqual(await readTimeline(site, startMs), [
+        'before cleared 30',
+        'before raised 20',
+        'ended cleared 30',
+        'ended raised 20',
         'lasting raised 20',
       ]);
     });
+  }
 
-    for (const [when, restarts] of [
-      ['at a hub that keeps running', 0],
-      ['at a restarted hub', 1],
-      ['at a hub that restarts again during a second cut', 2],
-    ] as const) {
-      it(`raise and clear each alarm of a long backlog ${when}`, async () => {
-        await site.apply('hub', leakRule());
-        await site.apply('hub', '{ kind: stream, name: alarms, topics: [/alarm/leak/*] }');
-        await site.report('leak/k1', { wet: false }, 40_000);
-        await site.cut();
-        for (const n of upTo(5000)) await site.report('other/o', { n });
-        for (const wet of [true, false, true]) await site.report('leak/k1', { wet }, 10_000);
-        const firstMs = site.nowMs - 30_000;
-        if (restarts > 0) await restartHub(site);
-        await mendUntilFetched(site, 'leak/k1');
-        if (restarts > 1) {
-          await site.cut();
-          await restartHub(site);
-          await site.mend(0);
-        }
-        await site.cluster.pass(120_000);
-        const changes = (await site.values('hub', 'alarms')).filter((value) => isAlarm(value));
-        assert.deepEqual(
-          changes.map(({ change, atMs }) => `${change} ${Math.round((atMs - firstMs) / 5000) * 5 + 0}`),
-          ['raised 0', 'cleared 10', 'raised 20'],
-        );
-      });
-    }
-
-    for (const isRestarted of [false, true]) {
-      it(`end a \`for\` at its true time if the hub ${isRestarted ? 'was down' : 'kept running'} meanwhile`, async () => {
-        await site.apply('hub', leakRule('raise: value.properties.wet, for: 20s'));
-        await site.apply('hub', '{ kind: stream, name: alarms, topics: [/alarm/leak/*] }');
-        await site.report('other/o', { n: 0 }, 40_000);
-        const startMs = site.nowMs;
-        await site.report('leak/before', { wet: true }, 1000);
-        site.cluster.network.faults.isolate('edge');
-        for (const id of ['ended', 'lasting', 'short']) await site.report(`leak/${id}`, { wet: true });
-        if (isRestarted) await site.settle(site.cluster.stop('hub'), 60_000);
-        await site.cluster.pass(startMs + 10_000 - site.nowMs);
-        await site.report('leak/short', { wet: false }, 20_000);
-        for (const id of ['before', 'ended']) await site.report(`leak/${id}`, { wet: false });
-        await site.cluster.pass(60_000);
-        if (isRestarted) await site.startHub();
-        await site.mend(120_000);
-        assert.deepEqual(await readTimeline(site, startMs), [
-          'before cleared 30',
-          'before raised 20',
-          'ended cleared 30',
-          'ended raised 20',
-          'lasting raised 20',
-        ]);
-      });
-    }
-
-    for (const isFirst of [true, false]) {
-      const when = isFirst ? 'before the first report' : 'after earlier reports';
-      it(`keep their true times through a cut ${when} that the connection survives`, async () => {
-        await site.apply('hub', leakRule('raise: value.properties.wet, for: 5s'));
-        const changes = collectChanges(site.hub);
-        if (!isFirst) await site.report('leak/k1', { wet: false }, 40_000);
-        site.cluster.network.faults.isolate('edge');
-        const startMs = site.nowMs;
-        await site.report('leak/k1', { wet: true }, 8000);
-        await site.report('leak/k1', { wet: false }, 4000);
-        await site.mend();
-        await site.report('leak/k1', { wet: true }, 10_000);
-        assert.deepEqual(
-          changes.map(({ change, atMs }) => `${change} ${Math.round((atMs - startMs) / 1000)}`),
-          ['raised 5', 'cleared 8', 'raised 47'],
-        );
-      });
-    }
-
-    it('arrive in order through cuts, a stop of the hub and a crash of the edge', async () => {
-      await site.apply('hub', stream);
-      let count = 0;
-      const send = async (): Promise<void> => {
-        for (const _ of upTo(5)) await site.report('leak/k1', { n: count++ }, 300);
-      };
-      await send();
-      // The receipt for this report is lost.
-      site.hub.bus.subscribe(reports, () => site.cluster.network.faults.isolate('edge'));
-      await send();
-      await site.cluster.pass(45_000);
-      await site.settle(site.cluster.stop('hub'), 60_000);
-      await send();
-      await site.cluster.pass(2000);
-      site.cluster.kill('edge', 'reset');
-      await site.startEdge();
-      await send();
-      site.cluster.network.faults.heal();
-      await site.startHub();
-      await site.cluster.pass(30_000);
-      assert.deepEqual([...new Set(await readNumbers(site))], upTo(count));
-      assert.equal((await site.settle(site.hub.devices.read('leak/k1'))).properties['n'], count - 1);
-      assert.equal((await site.info('edge', outboxStream)).consumers?.[0]?.pending, 0);
-    });
-
-    it('are not repeated when only their receipt was lost', async () => {
-      await site.apply('hub', stream);
-      const numbers = collectNumbers(site.hub);
-      const cutter = site.hub.bus.subscribe(reports, () => site.cluster.network.faults.isolate('edge'));
-      await site.report('leak/k1', { n: 0 }, 45_000);
-      cutter.stop();
-      await site.report('leak/k1', { n: 1 });
+  for (const isFirst of [true, false]) {
+    const when = isFirst ? 'before the first report' : 'after earlier reports';
+    it(`keep their true times through a cut ${when} that the connection survives`, async () => {
+      await site.apply('hub', leakRule('raise: value.properties.wet, for: 5s'));
+      const changes = collectChanges(site.hub);
+      if (!isFirst) await site.report('leak/k1', { wet: false }, 40_000);
+      site.cluster.network.faults.isolate('edge');
+      const startMs = site.nowMs;
+      await site.report('leak/k1', { wet: true }, 8000);
+      await site.report('leak/k1', { wet: false }, 4000);
       await site.mend();
-      assert.deepEqual([numbers, await readNumbers(site)], [upTo(2), upTo(2)]);
+      await site.report('leak/k1', { wet: true }, 10_000);
+      assert.deepEqual(
+        changes.map(({ change, atMs }) => `${change} ${Math.round((atMs - startMs) / 1000)}`),
+        ['raised 5', 'cleared 8', 'raised 47'],
+      );
     });
+  }
+
+  it('arrive in order through cuts, a stop of the hub and a crash of the edge', async () => {
+    await site.apply('hub', stream);
+    let count = 0;
+    const send = async (): Promise<void> => {
+      for (const _ of upTo(5)) await site.report('leak/k1', { n: count++ }, 300);
+    };
+    await send();
+    // The receipt for this report is lost.
+    site.hub.bus.subscribe(reports, () => site.cluster.network.faults.isolate('edge'));
+    await send();
+    await site.cluster.pass(45_000);
+    await site.settle(site.cluster.stop('hub'), 60_000);
+    await send();
+    await site.cluster.pass(2000);
+    site.cluster.kill('edge', 'reset');
+    await site.startEdge();
+    await send();
+    site.cluster.network.faults.heal();
+    await site.startHub();
+    await site.cluster.pass(30_000);
+    assert.deepEqual([...new Set(await readNumbers(site))], upTo(count));
+    assert.equal((await site.settle(site.hub.devices.read('leak/k1'))).properties['n'], count - 1);
+    assert.equal((await site.info('edge', outboxStream)).consumers?.[0]?.pending, 0);
   });
-}
+
+  it('are not repeated when only their receipt was lost', async () => {
+    await site.apply('hub', stream);
+    const numbers = collectNumbers(site.hub);
+    const cutter = site.hub.bus.subscribe(reports, () => site.cluster.network.faults.isolate('edge'));
+    await site.report('leak/k1', { n: 0 }, 45_000);
+    cutter.stop();
+    await site.report('leak/k1', { n: 1 });
+    await site.mend();
+    assert.deepEqual([numbers, await readNumbers(site)], [upTo(2), upTo(2)]);
+  });
+});
 
 describe('the outbox of an edge @slow', () => {
+  it('syncs each report, even if it was stored with sync: interval, and keeps its limits', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    const { definition } = await site.info('edge', outboxStream);
+    const changed = { ...definition, retention: { events: 5 } };
+    await site.settle(site.edge.streams.update(outboxStream, { ...changed, sync: 'interval' }));
+    await site.settle(site.cluster.stop('edge'), 60_000);
+    await site.startEdge();
+    await site.cluster.pass(3000);
+    assert.deepEqual([definition.sync, (await site.info('edge', outboxStream)).definition], [undefined, changed]);
+  });
+
   it('waits for the rate that the quota of the account allows', async () => {
     const site = new EdgeSite({ account: { quotas: { messagesPerSecondMax: 10 } } });
     await site.start();

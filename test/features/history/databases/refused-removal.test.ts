@@ -295,28 +295,22 @@ describe('a removal that the database of a history rejects @slow', function refu
     await plant.awaitRows('');
   });
 
-  for (const side of ['home', 'copy'] as const) {
-    it(`survives the merge of a replicated queue, if its ${side} accepted it during a partition`, async () => {
-      const names = ['a', 'b'];
-      const plant = await Plant.create(names, { copies: 2 }, { data: 'data', registry: { voters: ['a:7700'] } });
-      const home = must((await plant.info()).parts[0], 'a part').node;
-      const node = plant.node(
-        must(
-          names.find((name) => (name === home) === (side === 'home')),
-          'a node',
-        ),
-      );
-      plant.network.faults.partition(['a'], ['b']);
-      await plant.pass(30_000);
-      await plant.remove(node);
-      await plant.write('a/1', 60_000, 2, node);
-      await plant.pass(5000);
-      plant.network.faults.heal();
-      await plant.pass(60_000);
-      plant.isRefusing = false;
-      await plant.awaitRows('a/1=2');
-    });
-  }
+  it('deletes no newer row from the other side of a partition, if the queue has its own number of replicas', async () => {
+    const names = ['a', 'b', 'c'];
+    const plant = await Plant.open(names, { copies: 2 });
+    const leader = must((await plant.info()).parts[0], 'a part').node;
+    const others = names.filter((name) => name !== leader);
+    plant.network.faults.partition([leader], others);
+    await plant.pass(30_000);
+    await plant.write('a/1', 60_000, 2, plant.node(must(others[0], 'a node')));
+    plant.isRefusing = false;
+    await plant.awaitRows('a/1=2');
+    await plant.pass(60_000);
+    assert.equal(plant.rows, 'a/1=2');
+    plant.network.faults.heal();
+    await plant.pass(60_000);
+    assert.equal(plant.rows, 'a/1=2');
+  });
 
   it('deletes nothing more after an earlier release has written rows, and reports that', async () => {
     const plant = await Plant.open();
