@@ -80,7 +80,7 @@ describe('a bridge file', function () {
     const { cluster } = lab;
     await lab.open(
       { forwards: ['/other'] },
-      { registry: new MemoryRegistry(cluster.network.machine('registry').clock) },
+      { copies: 1, registry: new MemoryRegistry(cluster.network.machine('registry').clock) },
     );
     const { resources } = lab.node;
     const text =

@@ -90,7 +90,7 @@ describe('the failover of a bridge @slow', function () {
       const lab = new BridgeLab(['a', 'b', 'c']);
       const { cluster, arrivals } = lab;
       const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
-      await lab.open({ whenSplit, rate: 5, queue: { copies: 2 } }, { registry });
+      await lab.open({ whenSplit, rate: 5 }, { registry, copies: 2 });
       const leader = (await lab.info()).parts[0]?.node ?? '';
       lab.publish(300);
       await cluster.pass(1000);

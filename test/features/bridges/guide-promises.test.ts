@@ -114,7 +114,7 @@ describe('a bridge, as its guide says', () => {
     assert.deepEqual(topics, ['/mqtt/plant/x']);
   });
 
-  it('has a queue of 1 GiB on one disk, and stops while that node is down', async () => {
+  it('has a queue of 1 GiB, and with one replica stops while that node is down', async () => {
     const lab = await new BridgeLab(['a', 'b']).open();
     const { cluster } = lab;
     const { definition, home: leader } = await cluster.settle(

@@ -10,7 +10,7 @@ describe('the queue writer of a bridge @slow', function () {
     const lab = new BridgeLab(['a', 'b', 'c']);
     const { cluster } = lab;
     const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
-    await lab.open({ ack: 'stored', whenSplit: 'one', queue: { copies: 3 } }, { registry });
+    await lab.open({}, { registry, copies: 3 });
     const leader = must((await lab.info()).parts[0]?.node, 'a leader');
     const writer = cluster.node(leader === 'c' ? 'b' : 'c');
     // The queue keeps only what is not delivered.

@@ -9,14 +9,13 @@ const voters = ['a', 'b', 'c'];
 let cluster: SimCluster;
 let arrivals: Arrival[];
 
-async function start(names: readonly string[], copies: 2 | 3 | undefined): Promise<void> {
-  const { copies: _three, ...plain } = withReplication(voters);
-  const options = copies === undefined ? plain : { ...plain, copies };
+async function start(names: readonly string[], copies: 1 | 2 | 3): Promise<void> {
+  const options = { ...withReplication(voters), copies };
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
   await cluster.pass(3000);
 }
 
-async function begin(copies: 2 | 3 | undefined, nodes: string, fields = ''): Promise<void> {
+async function begin(copies: 1 | 2 | 3, nodes: string, fields = ''): Promise<void> {
   cluster = new SimCluster(1, voters);
   arrivals = [];
   await start(voters, copies);
@@ -72,7 +71,7 @@ describe('a bridge that only some nodes run', function () {
   });
 
   it('moves its own replicas and its backlog to a node that is selected later @slow', async () => {
-    await begin(undefined, 'a', 'queue: { copies: 2 }');
+    await begin(1, 'a', 'queue: { copies: 2 }');
     await cluster.settle(cluster.node('b').bridges.send('up', '/in/x', 1));
     const { copy } = await queue();
     const next = copy === 'b' ? 'c' : 'b';
@@ -80,8 +79,8 @@ describe('a bridge that only some nodes run', function () {
     assert.deepEqual(await receive(1), [`1 from ${next}`]);
   });
 
-  it('gets a replicated queue when replication is turned on, unless it sets copies: 1 @slow', async () => {
-    await begin(undefined, 'c');
+  it('gets a replicated queue when the cluster gets more replicas, unless it sets copies: 1 @slow', async () => {
+    await begin(1, 'c');
     assert.equal((await queue()).definition.copies, undefined);
     await cluster.settle(Promise.all(voters.map((name) => cluster.stop(name))));
     await start(voters, 3);

@@ -25,9 +25,10 @@ describe('a bridge with many blocked messages among delivered ones', () => {
     };
     const end: BridgeEnd = { configure: () => ({ connect }) };
     const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
-    for (const node of await cluster.startAll({ data: 'data', registry })) node.bridges.defineEnd('own', end);
+    for (const node of await cluster.startAll({ data: 'data', registry, copies: 2 }))
+      node.bridges.defineEnd('own', end);
     await cluster.pass(2000);
-    await lab.apply({ server: 'own://t0', backup_server: [], whenSplit: 'one', queue: { copies: 2 } });
+    await lab.apply({ server: 'own://t0', backup_server: [] });
     await cluster.pass(6000);
     const leader = (await lab.info()).parts[0]?.node ?? '';
     lab.publish(4000, 2, cluster.node(leader));
