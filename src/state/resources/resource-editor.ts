@@ -365,7 +365,7 @@ export class ResourceEditor {
 
   /**
    * Runs the first phase of a change within the limits on waiting input, and returns its edit. `willCommit` is false if
-   * nothing will be committed, as for `diff` or a dry run.
+   * nothing will be committed, as for `diff` or a dry run. A concurrent change is then no conflict.
    */
   async #prepare(sources: readonly ResourceSource[], willCommit = false): Promise<Edit> {
     const length = sources.reduce((sum, { text }) => sum + text.length, 0);
@@ -392,8 +392,8 @@ export class ResourceEditor {
     for (const one of restored) sources.push(await hashPasswords(one, resourcesAtHashing, passwords, readContext));
     // Carry over what the YAML does not contain: passwords that users have chosen themselves, and the lifecycle phases
     // of tenants.
-    return amend(await this.#check(sources, secretOrigins, willCommit), (drafts, current) => [
-      ...keepChosenPasswords(drafts, resourcesAtHashing, current),
+    return amend(await this.#check(sources, willCommit ? secretOrigins : [], willCommit), (drafts, current) => [
+      ...keepChosenPasswords(drafts, resourcesAtHashing, willCommit ? current : resourcesAtHashing),
       ...preservePhases(drafts, current),
     ]);
   }
