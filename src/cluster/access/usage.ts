@@ -370,7 +370,7 @@ export class Usage {
   }
 
   /**
-   * Like `findQueueingRefusal`, for a strict MQTT session, one that is configured to lose no messages. Its publishers
+   * Like `findQueueingRefusal`, for a durable MQTT session, which is on disk or strictly replicated. Its publishers
    * are refused much earlier, so a message that still arrives is already acknowledged, or is an MQTT will, which has no
    * publisher to refuse. It is dropped for lack of memory only when a crash is imminent.
    */

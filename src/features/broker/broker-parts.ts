@@ -33,9 +33,7 @@ export interface BrokerParts {
 interface PartsDeps extends BrokerClusterDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
   readonly logger: Logger;
-  /**
-   * Set only with replication. It publishes a message, and waits until the streams, rules and bridges have stored it.
-   */
+  /** Publishes a message, and waits until the streams, rules and bridges have stored it. */
   readonly durablePublisher?: DurablePublisher | undefined;
   /** Whether no other node is in the cluster. */
   readonly isAlone: () => boolean;
@@ -91,7 +89,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
       new NoSubscriberCheck({ clock, busSubscribers, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
     // Controls how long a client's messages may wait to share a batch with others.
     batching: deps.durablePublisher?.pace,
-    // With replication, a QoS 2 message of a persistent session is acknowledged only after its job has published it.
+    // A QoS 2 message of a persistent session is then acknowledged only after its job has published it.
     qos2AwaitsSinks: deps.durablePublisher !== undefined,
     observer: createDropObserver(reports),
     // A handler on the bus may fail for a message. An MQTT 5 client then gets an error code. It is not made to resend,

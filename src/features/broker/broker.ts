@@ -59,9 +59,11 @@ export interface BrokerDeps {
   readonly otherNodes: OtherNodes;
   /** The replication setting of the node. */
   readonly copies?: ReplicationFactor | undefined;
+  /** True on a node with a data directory. */
+  readonly hasDisk: boolean;
   /**
-   * Delivers messages to sinks: the streams, rules and bridges for which an acknowledgement waits. Only set on a node
-   * with replication.
+   * Delivers messages to sinks: the streams, rules and bridges for which an acknowledgement waits. Undefined if the
+   * node waits for none.
    */
   readonly durablePublisher?: DurablePublisher | undefined;
   /** The gate of the first listener. A gate checks the logins and permissions of one listener's clients. */
@@ -320,7 +322,7 @@ export class Broker implements PacketOwner {
   #findNotReadyRemedy(): string {
     const { size } = this.#parts.cluster.peers.others;
     return size === 0
-      ? 'with the option copies, start a second node with a broker, and a majority of the voters'
+      ? 'sessions have replicas, so start a second node with a broker, and a majority of the voters'
       : `${size + 1} nodes run a broker: check that most voters answer, start any node that is down, and check the load and the network. It then resumes automatically`;
   }
 

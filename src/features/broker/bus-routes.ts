@@ -3,7 +3,7 @@
  *
  * A _program_ is application code that uses the bus directly, and the _intake_ is the subscription through which the
  * brokers receive its messages. A _sink_ is a stream, rule or bridge that must have a message before it is
- * acknowledged; only a node with replication waits for sinks (`durablePublisher`). An `Outcome` is the MQTT reason code
+ * acknowledged; only a node with a `durablePublisher` waits for sinks. An `Outcome` is the MQTT reason code
  * for the acknowledgement, or a promise of it. `codes.busy` makes the client resend.
  */
 import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';

@@ -89,6 +89,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     health: healthOf(node),
     otherNodes: otherNodesOf(node),
     copies: replicationFactorOf(node),
+    hasDisk: parts.storage !== undefined,
     durablePublisher: durablePublisherOf(node),
     gate,
     users,

@@ -128,7 +128,7 @@ export const brokerLimits = fields({
   sysClientEvents: boolean({ defaultValue: false }),
   /**
    * Number of nodes that store each session and each retained message. Use the same value on every node.
-   * @defaultValue the option `copies` of the node, or 2
+   * @defaultValue the number of replicas of the cluster, but at least 2
    */
   sessionCopies: choice([1, 2, 3]),
   /** Maximum number of messages kept for the sessions of nodes that are down, across all topics. */
@@ -136,8 +136,9 @@ export const brokerLimits = fields({
   /**
    * How long the broker waits for missing nodes after a full cluster restart. During this time, no client is told that
    * it has no session, and no message is acknowledged unless it can be stored.
+   * @defaultValue one day for nodes that have stored sessions, and 5 minutes for seeds that this node has never met
    */
-  restoreWaitMs: duration({ defaultValue: '5m', min: 0, max: '1d' }),
+  restoreWaitMs: duration({ min: 0, max: '1d' }),
   /**
    * Number of slots into which sessions and retained messages are partitioned. It must be a power of two and the same
    * on every node, and it can never change.
@@ -160,7 +161,7 @@ export const brokerLimits = fields({
   sharedStrategy: choice(['round-robin', ...groupStrategies], { defaultValue: 'round-robin' }),
   /**
    * When a message is acknowledged. With `handled`, the broker also waits for the programs, streams and bridges that
-   * consume it. With the node option `copies`, it always waits for streams, bridges and rules.
+   * consume it. With a data directory, it always waits for streams, bridges and rules.
    */
   confirm: choice(['delivered', 'handled'], { defaultValue: 'delivered' }),
   /**

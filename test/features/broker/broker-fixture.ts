@@ -29,6 +29,7 @@ export interface BrokerFixtureOptions extends BrokerLimits {
   readonly devices?: BrokerDevices;
   readonly packetBytesMax?: number;
   readonly copies?: 2 | 3;
+  readonly hasDisk?: boolean;
   readonly readHeap?: () => HeapReading;
   /** Only with `readHeap`. */
   readonly watchHeap?: UsageDeps['watchHeap'];
@@ -56,6 +57,7 @@ export class BrokerFixture {
     watchHeap,
     onLoss,
     copies,
+    hasDisk = false,
     ...limits
   }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
@@ -98,6 +100,7 @@ export class BrokerFixture {
       }),
       devices,
       copies,
+      hasDisk,
       isAlone: () => true,
     });
     const { connections } = this.#network.host('127.0.0.1');

@@ -24,7 +24,7 @@ describe('the topics that another broker holds back', () => {
       users: { usage },
       limits: { queueMax: 1000 },
       isMissingBufferFull: () => false,
-      isReplicated: () => false,
+      isDurable: () => false,
       slots: () => [{ clients: { all } }],
     } as unknown as HeldTopicsDeps;
     const [own, other] = [new HeldTopics(deps), new HeldTopics(deps)];
@@ -74,7 +74,7 @@ describe('the topics that another broker holds back', () => {
       users: { usage },
       limits: { queueMax: 1000 },
       isMissingBufferFull: () => false,
-      isReplicated: () => true,
+      isDurable: () => true,
       slots: () => [{ clients: { all: new Map(clients) } }],
     } as unknown as HeldTopicsDeps);
     held.update();

@@ -106,9 +106,10 @@ describe('a broker with missing stored sessions', function missing() {
     });
   }
 
-  it('withholds the acknowledgement when it can queue no more @slow', async () => {
+  it('withholds the acknowledgement when it can queue no more, even minutes later @slow', async () => {
     const { brokers, clients } = await afterPowerCut(['a'], { missingQueueMax: 3 });
     await publish(brokers, 'a', 't', numbers(3));
+    await brokers.cluster.pass(360_000);
     const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });
     publisher.publish('t', 'one more', 1);
     await brokers.cluster.until(() => publisher.state === 'away');

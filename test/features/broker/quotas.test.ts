@@ -312,7 +312,7 @@ describe('a broker whose queues fill the heap', () => {
     return other;
   }
 
-  it('does not block another login for more than 30 s, and reports what it then drops', async () => {
+  it('without a disk does not block another login for more than 30 s, and reports what it then drops', async () => {
     const { fixture, losses, sender } = await fill();
     const other = await waitBehindAnn(fixture);
     for (let sent = 0; sent < 3; sent += 1) assert.equal(await publish(other, 'a', 'x'), true);
@@ -326,33 +326,38 @@ describe('a broker whose queues fill the heap', () => {
     assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
   });
 
-  it('blocks another login indefinitely with replication', async () => {
-    const { fixture, losses } = await fill({ copies: 3 });
-    const other = await waitBehindAnn(fixture);
-    assert.equal(await publish(other, 'a', 'x'), false);
-    assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
-    await fixture.connect('away', ann);
-    await fixture.simulator.runAsync(200);
-    assert.equal(await publish(other, 'a', 'x'), true);
-  });
-
-  for (const topic of ['a', '$p2p/away/a']) {
-    it(`with replication acknowledges no message on ${topic} that its slot has no capacity for`, async () => {
-      const losses: string[] = [];
-      const onLoss = (why: string): void => void losses.push(why);
-      const fixture = await start({ readHeap, onLoss, copies: 3, inFlightMax: 1000 });
-      await leave(await subscribed(fixture, 'away', { topic: 'a', qos: 1 }, { ...ann, ...stored }));
-      const sender = await fixture.connect('sender', bob);
-      // One burst, so that all of it is on its way before the slot can hold the topic.
-      for (let messageId = 1; messageId <= 400; messageId += 1) sender.send({ ...message(topic, 'x', 1), messageId });
-      await fixture.simulator.runAsync(1000);
-      const acknowledged = sender.packets.filter(({ cmd }) => cmd === 'puback').length;
-      assert.ok(acknowledged > 100 && acknowledged < 400, `${acknowledged} acknowledgements`);
-      assert.deepEqual(
-        [sender.packets.at(-1)?.cmd, fixture.broker.counters.droppedFull, losses],
-        ['disconnect', 0, []],
-      );
+  for (const [kind, options] of [
+    ['replicas', { copies: 3 }],
+    ['one disk', { hasDisk: true }],
+  ] as const) {
+    it(`blocks another login indefinitely with ${kind}`, async () => {
+      const { fixture, losses } = await fill(options);
+      const other = await waitBehindAnn(fixture);
+      assert.equal(await publish(other, 'a', 'x'), false);
+      assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
+      await fixture.connect('away', ann);
+      await fixture.simulator.runAsync(200);
+      assert.equal(await publish(other, 'a', 'x'), true);
     });
+
+    for (const topic of ['a', '$p2p/away/a']) {
+      it(`with ${kind} acknowledges no message on ${topic} that its slot has no capacity for`, async () => {
+        const losses: string[] = [];
+        const onLoss = (why: string): void => void losses.push(why);
+        const fixture = await start({ readHeap, onLoss, ...options, inFlightMax: 1000 });
+        await leave(await subscribed(fixture, 'away', { topic: 'a', qos: 1 }, { ...ann, ...stored }));
+        const sender = await fixture.connect('sender', bob);
+        // One burst, so that all of it is on its way before the slot can hold the topic.
+        for (let messageId = 1; messageId <= 400; messageId += 1) sender.send({ ...message(topic, 'x', 1), messageId });
+        await fixture.simulator.runAsync(1000);
+        const acknowledged = sender.packets.filter(({ cmd }) => cmd === 'puback').length;
+        assert.ok(acknowledged > 100 && acknowledged < 400, `${acknowledged} acknowledgements`);
+        assert.deepEqual(
+          [sender.packets.at(-1)?.cmd, fixture.broker.counters.droppedFull, losses],
+          ['disconnect', 0, []],
+        );
+      });
+    }
   }
 
   it('reports an MQTT 3.1.1 message that is acknowledged although it exceeds a quota', async () => {

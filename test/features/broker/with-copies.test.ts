@@ -59,14 +59,13 @@ describe('MQTT brokers with replication', function copies() {
   }
 
   it('keep the sessions and retained messages from before replication @slow', async () => {
-    const { copies: count, ...before } = options;
-    const brokers = await startBrokers({}, before);
+    const brokers = await startBrokers({}, { ...options, copies: 1 });
     const clients = await leaveSessions(brokers);
     (await connect(brokers, 'a', { clientId: 'p' })).publish('r', 'retained', 1, { retain: true });
     for (const node of nodes) {
       await publish(brokers, otherNode(node), 't', [node]);
       await brokers.cluster.settle(brokers.cluster.stop(node));
-      await brokers.start([node], '', { copies: count });
+      await brokers.start([node], '', { copies: 3 });
     }
     await brokers.cluster.pass(10_000);
     await assertKept(brokers, clients, nodes);

@@ -56,6 +56,8 @@ export interface BrokerClusterDeps {
   readonly limits: ResolvedBrokerLimits;
   /** How sessions are replicated. Strict sessions never have two owners, and need a second broker. */
   readonly replication: SessionReplication;
+  /** True on a node with a data directory. */
+  readonly hasDisk: boolean;
   readonly counters: BrokerCounters;
   readonly reports: ClientReports;
   readonly placement: Placement;
@@ -182,12 +184,11 @@ export class BrokerCluster {
       },
     });
     const isCrowded = (): boolean => this.missingNodes.isBufferFull;
-    const isStrict = (): boolean => this.#slots.placedRole.isStrict;
     this.held = new HeldTopics({
       ...deps,
       peers,
       isMissingBufferFull: isCrowded,
-      isReplicated: isStrict,
+      isDurable: this.#isDurable,
       hasFullStore: () => this.#slots.hasFullStore(),
       slots: () => this.#slots.served(),
     });
@@ -330,6 +331,7 @@ export class BrokerCluster {
       createJobId: (slot) => ({ source: `${this.#instanceId}.${slot}`, number: (this.#idCounter += 1) }),
       isStoreFull: (slot) => this.#slots.placedRole.findRoomFault?.(slot) !== undefined,
       isStrict: () => this.#slots.placedRole.isStrict,
+      isDurable: this.#isDurable,
       isWillRevoked: (clientId, record) => this.revokedSessions.isWillRevoked({ clientId, record, session: undefined }),
       clockUncertaintyMs: (sinceMs) => uncertaintyMs(this.#deps.clock, sinceMs),
       dueNowMs: () => dueNowMs(this.#deps.clock),
@@ -373,6 +375,8 @@ export class BrokerCluster {
     this.outbox.tick();
     this.notices.tick();
   }
+
+  readonly #isDurable = (): boolean => this.#deps.hasDisk || this.#slots.placedRole.isStrict;
 
   /**
    * Whether no client of this node can get a session. That is so if the broker is not ready yet, if strict replication

@@ -26,8 +26,8 @@ export interface HeldTopicsDeps {
   readonly limits: SessionLimits;
   /** Whether a slot of this node buffers messages for sessions on absent nodes, and that buffer is full. */
   readonly isMissingBufferFull: () => boolean;
-  /** Whether replication is on. */
-  readonly isReplicated: () => boolean;
+  /** See `SlotHost.isDurable`. */
+  readonly isDurable: () => boolean;
   readonly slots: () => Iterable<BrokerSlot>;
 }
 
@@ -152,14 +152,13 @@ export class HeldTopics {
 
   /**
    * Whether the hold applies to all publishers, and not only to those of the quota owners whose queues are too large.
-   * That is the case only while the queues are full, when further messages would be dropped. It then lasts only
-   * briefly, so that one subscriber cannot stall a whole fleet, unless replication or the limits forbid dropping
-   * messages.
+   * That is the case only while the queues are full, when further messages would be dropped. If the sessions are only
+   * in memory and their limits allow drops, it lasts briefly, so that one subscriber cannot stall a whole fleet.
    */
   #holdsOtherOwners(): boolean {
-    const { users, limits, isReplicated: isStrict } = this.#deps;
+    const { users, limits, isDurable } = this.#deps;
     return (
-      this.#heapPressure === 'full' && users?.usage.mustOtherPublishersWait(isStrict() || isLossless(limits)) === true
+      this.#heapPressure === 'full' && users?.usage.mustOtherPublishersWait(isDurable() || isLossless(limits)) === true
     );
   }
 }

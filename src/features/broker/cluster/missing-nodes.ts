@@ -126,7 +126,8 @@ export class MissingNodes {
     if (nodes.length === 0) return undefined;
     // Clients wait only after a start of this node, for at most `restoreWait`. They do not wait after an ordinary
     // failover.
-    const waitMs = absentSinceStart.length === 0 && !nodes.includes(unknownSeeds) ? 0 : limits.restoreWaitMs - uptimeMs;
+    const { restoreWaitMs = absentSinceStart.length > 0 ? gapMsMax : seedsWaitMs } = limits;
+    const waitMs = absentSinceStart.length === 0 && !nodes.includes(unknownSeeds) ? 0 : restoreWaitMs - uptimeMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
   }
 
@@ -204,5 +205,7 @@ function isEmpty(role: PlacedRole): boolean {
 }
 
 const subject = 'MQTT sessions';
+/** The default wait for seeds that this node has never met. It is short, because they may not exist yet. */
+const seedsWaitMs = 300_000;
 /** The slots of a departed node have a new owner within this time. */
 const takeoverMs = 30_000;

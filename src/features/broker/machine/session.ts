@@ -53,8 +53,8 @@ export interface SessionLink {
 
 /** Observes the changes of a session, so that they can be stored. */
 export interface SessionObserver {
-  /** True if replication is strict. Publishers then wait for heap capacity without a time limit. */
-  readonly isStrict?: boolean;
+  /** True if publishers wait for heap capacity without a time limit. */
+  readonly isDurable?: boolean;
   /** True if the message may only appear expired, because the clock is uncertain. */
   isExpiryUncertain?(delivery: Delivery): boolean;
   /** Called when a delivery is added, sent or released. */
@@ -495,7 +495,7 @@ export class Session {
   #findCapacityRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', keptBytes);
-    if (qos > 0 && this.#observer.isStrict === true) {
+    if (qos > 0 && this.#observer.isDurable === true) {
       return holding?.usage.findStrictRefusal(holding.payer, keptBytes);
     }
     return holding?.usage.findQueueingRefusal(holding.payer, keptBytes, isLossless(this.#limits));

@@ -123,7 +123,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     ...(transport.kind === 'mqtt-client' ? { messageBytesMax: 4_194_304, onlineForMs: Infinity } : {}),
     ...options,
     paused,
-    // With replication, an acknowledgement must mean that the message is stored, so none is sent for a failure.
+    // An acknowledgement must mean that the message is stored, so none is sent for a failure.
     withholdsAcks: replicationOptionOf(node) !== undefined,
     needsLogin: protocol.needsLogin === true,
     proxies: proxiesToRanges(options.trustedProxies ?? []),

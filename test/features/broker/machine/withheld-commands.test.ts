@@ -22,7 +22,7 @@ describe('a message for which the heap had no capacity', () => {
         readHeap: () => ({ liveBytes: 0, limitBytes: 1e6 }),
       });
       const payer = { owner: 'ann', quotas: {} };
-      const host = { quotaAccounting: { usage, payerOf: () => payer }, isStrict: () => true };
+      const host = { quotaAccounting: { usage, payerOf: () => payer }, isDurable: () => true };
       const slot = createSlot([], {}, undefined, host);
       apply(slot, 'own', sampleCommands.slice(0, 2));
       const queues = usage.open(payer, 'stored');

@@ -127,6 +127,7 @@ export class SimBrokers {
       health: healthOf(node),
       otherNodes: otherNodesOf(node),
       copies: replicationFactorOf(node),
+      hasDisk: parts.storage !== undefined,
       durablePublisher: durablePublisherOf(node),
       gate,
       devices: await this.openDevices?.(node),

@@ -88,6 +88,8 @@ export interface SlotHost {
   createJobId(slot: number): Serial;
   /** True if replication is strict: a slot never has two owners, even in a network partition. */
   readonly isStrict?: () => boolean;
+  /** True if sessions are on disk or strict. Publishers then wait for heap capacity without a time limit. */
+  readonly isDurable?: () => boolean;
   /** True if the state store of a replica of the slot is full. */
   readonly isStoreFull?: (slot: number) => boolean;
   /** Whether the login of a connection has been revoked since it left its will. */

@@ -79,12 +79,9 @@ export class SlotQueues implements SessionObserver {
     this.#clients = clients;
   }
 
-  /**
-   * True if the cluster has strict replication: a slot never has two owners, and refuses a message rather than risk
-   * losing it.
-   */
-  get isStrict(): boolean {
-    return this.#journal.host.isStrict?.() === true;
+  /** True if the slot refuses a message rather than drop it for lack of memory. */
+  get isDurable(): boolean {
+    return this.#journal.host.isDurable?.() === true;
   }
 
   /**
@@ -97,7 +94,7 @@ export class SlotQueues implements SessionObserver {
    * source, so that it also withholds every duplicate up to that one.
    */
   mustWithhold(clientId: string, { publisher }: Message, { qos }: DeliveryTerms, serial: Serial): boolean {
-    if (qos === 0 || publisher === '' || !this.isStrict) return false;
+    if (qos === 0 || publisher === '' || !this.isDurable) return false;
     const journal = this.#journal;
     if (journal.hasSeen(serial)) return journal.hasSeen(toWithheld(serial));
     const holding = this.#clients.get(clientId)?.holding;

@@ -31,7 +31,7 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   readonly isJson?: boolean;
   readonly findRoute?: DeviceProtocol['findRoute'];
   /**
-   * True if the cluster replicates messages. A device must then be able to take any acknowledgement as proof that its
+   * True if the cluster stores messages. A device must then be able to take any acknowledgement as proof that its
    * message is stored, so a message that fails gets none, not even one with an error code. @defaultValue false
    */
   readonly withholdsAcks?: boolean;

@@ -139,7 +139,7 @@ export class CoapEndpoint {
   }
 
   /**
-   * Whether the request may be acknowledged only after it is stored. With replication (`withholdsAcks`), a device must
+   * Whether the request may be acknowledged only after it is stored. With `withholdsAcks`, a device must
    * be able to rely on any ACK of a report, even an empty one, to mean that the report is stored.
    */
   #mustStoreBeforeAck({ code }: ParsedPacket): boolean {
