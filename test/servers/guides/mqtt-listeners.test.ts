@@ -71,7 +71,9 @@ describeGuide('mqtt-broker', (reader, real) => {
 describeGuide('mqtt-sessions', (reader) => {
   it('learn the address of a client from the load balancer, and do not log its health checks', async () => {
     reader.env['SCALEBUS_KEY'] = 'the secret of this cluster';
-    const node = await startNode(reader, reader.block('balanced.yaml').replaceAll('10.0.0.', '127.0.0.'));
+    // The other two nodes do not run, so this one is the only voter.
+    const config = reader.block('balanced.yaml').replace(/^registry: .*$/m, 'registry: true');
+    const node = await startNode(reader, config.replaceAll('10.0.0.', '127.0.0.'));
     const port = Number(await reader.local('1883'));
     const dial = (localAddress: string): Socket => {
       const socket = connect({ host: '127.0.0.1', port, localAddress }).resume();
