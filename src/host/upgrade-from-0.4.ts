@@ -67,6 +67,9 @@ export function deviceChangeFrom040<Change extends { readonly secrets?: Readonly
   return { ...change, secrets: Object.fromEntries(secrets) };
 }
 
+/** A trait of nodes with a data directory. A node of 0.4.0 without `copies` then lists its rules and bridges as sinks. */
+export const durableTraitFor040 = 'copies';
+
 /** Capabilities in the hello of a member. */
 export const capabilitiesFor040: readonly string[] = [
   'idempotency-1',

@@ -6,7 +6,7 @@ import { sinks } from '../../state/sinks/feature.ts';
 import { files } from '../files/feature.ts';
 import { serveOperations } from './serve-operations.ts';
 import { clearOwnLostMarker } from './lose-node.ts';
-import { logWrongReplication } from './read-storage-layout.ts';
+import { logMissingRegistry } from './read-storage-layout.ts';
 import { type Concern, healthOf } from '../../host/node-health.ts';
 import { isIsolated } from '../../host/isolated.ts';
 
@@ -29,6 +29,6 @@ export const operations = defineFeature({
   onRunning: (host) => {
     if (isIsolated(host)) healthOf(host).raise({ ...isolation, check: 'bridge' });
     clearOwnLostMarker(host);
-    logWrongReplication(host);
+    logMissingRegistry(host);
   },
 });

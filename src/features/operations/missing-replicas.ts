@@ -1,11 +1,10 @@
 /**
  * The health warnings about missing replicas that `scalebus status` shows. They cover streams, and the keyed state of
- * placement, in which a role is one kind of state (such as devices) and a slot is a group of its keys. The node option
- * `copies` sets the number of replicas for all data.
+ * placement, in which a role is one kind of state (such as devices) and a slot is a group of its keys.
  */
 import { isFileStream } from '../../cluster/access/system-names.ts';
 import { type Concern, listNames } from '../../host/node-health.ts';
-import { describeRole, findDisagreement, type StorageLayout } from './weak-points.ts';
+import { type DataNode, describeRole, type StorageLayout } from './weak-points.ts';
 
 /**
  * Warns about the data of one node that has fewer replicas than it should. A node can have thousands of streams, so
@@ -28,7 +27,7 @@ function checkLeaders({ leaderless }: StorageLayout): readonly Concern[] {
 }
 
 /**
- * Checks that there are enough nodes and machines for the option `copies`. With `copies: 3` and only two running nodes,
+ * Checks that there are enough nodes and machines for the number of replicas. With three replicas and only two running nodes,
  * placement reports a slot as complete once both have it. `checkReplicas` therefore finds nothing, and only this check
  * reveals the missing third replica.
  */
@@ -37,7 +36,12 @@ function checkNodeCount({ copies, dataNodes, self }: StorageLayout): readonly Co
   if (copies === undefined || !names.includes(self)) return [];
   const machines = [...new Set(dataNodes.map(({ machine }) => machine))];
   const toWarning = (shortage: string, remedy: string): readonly Concern[] => [
-    { kind: 'at-risk', subject: 'option copies', message: `It asks for ${copies} replicas, but ${shortage}.`, remedy },
+    {
+      kind: 'at-risk',
+      subject: 'number of replicas',
+      message: `The data should have ${copies} replicas, but ${shortage}.`,
+      remedy,
+    },
   ];
   if (names.length < copies) {
     const shortage = `the only nodes that run with a data directory are: ${listNames(names)}`;
@@ -51,21 +55,30 @@ function checkNodeCount({ copies, dataNodes, self }: StorageLayout): readonly Co
 }
 
 /**
- * Checks that the nodes agree on the option `copies`. While they disagree, streams and roles may be defined with fewer
- * replicas than the option asks for. `checkReplicas` compares with those definitions, so it would not notice.
+ * Checks that the nodes agree on the number of replicas. While they disagree, streams and roles may be defined with fewer
+ * replicas than they should have. `checkReplicas` compares with those definitions, so it would not notice.
  */
 function checkOptionAgreement({ copies, dataNodes }: StorageLayout): readonly Concern[] {
   const groups = copies === undefined ? undefined : findDisagreement(dataNodes);
   if (groups === undefined) return [];
-  const message = `The option is ${groups}, so data can have fewer replicas than you expect.`;
-  const remedy = 'Give all nodes with a data directory the same value, and restart them in turn.';
+  const message = `The number of replicas is ${groups}, so data can have fewer replicas than you expect.`;
+  const remedy = 'Give all nodes with a data directory the same `registry` and `copies`, and restart them in turn.';
   return [{ kind: 'at-risk', subject: 'values of copies', message, remedy }];
+}
+
+/** If the nodes differ in their number of replicas, lists them by it, as in `3 on a, b; 1 on c`. */
+function findDisagreement(nodes: readonly DataNode[]): string | undefined {
+  const groups = ([3, 2, 1, undefined] as const).flatMap((value) => {
+    const names = nodes.filter(({ copies }) => copies === value).map(({ name }) => name);
+    return names.length === 0 ? [] : `${value ?? 'not set'} on ${listNames(names)}`;
+  });
+  return groups.length > 1 ? groups.join('; ') : undefined;
 }
 
 function checkReplicas({ streams, roles, dataNodes, copies: requested }: StorageLayout): readonly Concern[] {
   // A stored file gets a second replica by default, if there is a node for it. Nobody has requested that, so a single
   // node gets no warning.
-  const isAlone = requested === undefined && dataNodes.length === 1;
+  const isAlone = requested === 1 && dataNodes.length === 1;
   const names = [
     ...streams.flatMap(({ name, replicas, definition: { copies = 1 } }) =>
       replicas < copies && !(isAlone && isFileStream(name)) ? [`stream ${name} (${replicas} of ${copies})`] : [],

@@ -22,7 +22,6 @@ import { watchStorageLayout } from './read-storage-layout.ts';
 import { findNeededReplicas } from './needed-replicas.ts';
 import { findUnreplicated } from '../../host/operations-service/unreplicated-streams.ts';
 import { degradedNodesOf } from '../../state/placement/api/degraded-nodes.ts';
-import { replicationOptionOf } from '../../host/replication-factor.ts';
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export function serveOperations(node: FeatureHost): void {
@@ -100,10 +99,10 @@ function listHealthyPeers(node: FeatureHost): readonly string[] {
 }
 
 /**
- * Whether the node uses the embedded registry. A node that started while all voters were down knows of none, but the
- * option `copies` implies a registry.
+ * Whether the node uses the embedded registry. A node that started while all voters were down knows of none, but a
+ * data directory implies a registry.
  */
 function usesEmbeddedRegistry(node: FeatureHost): boolean {
   if (readField(readField(node.options, 'registry'), 'backend') !== undefined) return false;
-  return node.api(registry).isPresent || replicationOptionOf(node) !== undefined;
+  return node.api(registry).isPresent || node.storage !== undefined;
 }

@@ -3,11 +3,11 @@
  * failure can lose because of how the cluster is set up.
  *
  * Data is either in a stream or in a placement role, which is one kind of keyed state, such as devices or the objects
- * of a type. The node option `copies` sets the number of replicas for all data. Strict data never has two owners or
+ * of a type. Strict data never has two owners or
  * leaders, and becomes unavailable without a majority.
  */
 import { listNames, type WeakPoint } from '../../host/node-health.ts';
-import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.ts';
+import type { ReplicationOption } from '../../host/replication-factor.ts';
 import { findOnlyZone } from '../../base/zone-spread.ts';
 import type { StreamDefinition } from '../../state/streams/api.ts';
 import { awaitsStrict } from '../../state/streams/api/first-replica.ts';
@@ -20,7 +20,7 @@ export interface DataNode {
   /** The host in the member's address. */
   readonly machine: string;
   readonly zone?: string | undefined;
-  /** The member's option `copies`. */
+  /** The member's number of replicas. Only a node of 0.4.0 can have none. */
   readonly copies: ReplicationOption | undefined;
 }
 
@@ -48,9 +48,8 @@ export interface StorageLayout {
   readonly copies: ReplicationOption | undefined;
   /** The members with a data directory, including this node if it has one. */
   readonly dataNodes: readonly DataNode[];
-  /** This node has no data directory, and other members have one with the option `copies`. */
+  /** This node has no data directory, and other members have one. */
   readonly reliesOnOthers?: boolean;
-  readonly hasRegistry: boolean;
   /** All voters, if this node is one. */
   readonly voters: readonly string[];
   /** The zone of each voter. */
@@ -60,14 +59,8 @@ export interface StorageLayout {
   /** The streams whose last leader (`home`) is not a member. */
   readonly leaderless: readonly { readonly name: string; readonly home: string }[];
   readonly roles: readonly RoleLayout[];
-  /**
-   * The rules and bridges on this node for which the acknowledgement of a device report does not wait, so that they can
-   * miss reports. An example is `rule cool`.
-   */
-  readonly unawaitedConsumers: readonly string[];
 }
 
-const enableReplication = 'set `copies: 3` on three nodes';
 /**
  * The remedy for the stream in which a bridge queues its messages. It names the value 3, because an existing queue
  * keeps its single replica if `copies: 1` is merely removed from the bridge.
@@ -80,51 +73,23 @@ const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: 
  */
 export function findWeakPoints(layout: StorageLayout): readonly WeakPoint[] {
   return [
-    ...checkReplication(layout),
     ...checkMachines(layout),
     ...checkZones(layout),
     ...checkRegistry(layout),
-    // For streams, `copies: 1` gives no more replicas than no option, so it is passed as `undefined`.
-    ...layout.streams.flatMap((stream) => checkStream(stream, layout.copies === 1 ? undefined : layout.copies)),
+    ...layout.streams.flatMap((stream) => checkStream(stream, layout.copies)),
     ...layout.roles.flatMap((role) => checkRole(role)),
-    ...checkReports(layout),
-    ...checkUnawaitedSinks(layout),
   ];
 }
 
-/** If the nodes disagree on the option `copies`, lists them by its value, as in `3 on a, b; not set on c`. */
-export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies'>[]): string | undefined {
-  const groups = ([3, 2, 1, undefined] as const).flatMap((value) => {
-    const names = nodes.filter(({ copies }) => copies === value).map(({ name }) => name);
-    return names.length === 0 ? [] : `${value ?? 'not set'} on ${listNames(names)}`;
-  });
-  return groups.length > 1 ? groups.join('; ') : undefined;
-}
-
-function checkReplication({ dataNodes, copies, hasRegistry }: StorageLayout): readonly WeakPoint[] {
-  const subject = 'option copies';
-  if (copies !== undefined && !hasRegistry) {
-    const message = 'it needs a registry, and no member has one, so nothing that is strict can be stored';
-    return [{ subject, message, remedy: 'name three voters in the option `registry`' }];
-  }
-  const groups = findDisagreement(dataNodes);
-  if (groups === undefined) return [];
-  const harm = dataNodes.every((one) => one.copies !== undefined)
-    ? 'some data may be kept less safely than you expect'
-    : 'a node without it acknowledges reports that a rule, bridge or stream can miss, and its rules can lose their outputs';
-  const message = `it is ${groups}, so ${harm}`;
-  return [{ subject, message, remedy: 'give all nodes with a data folder the same value, and restart them in turn' }];
-}
-
-function checkMachines({ dataNodes, streams, roles, copies, reliesOnOthers }: StorageLayout): readonly WeakPoint[] {
+function checkMachines({ dataNodes, roles, copies, reliesOnOthers }: StorageLayout): readonly WeakPoint[] {
   // Those members report it themselves, and a node that has never used streams does not know them as `dataNodes`.
   if (reliesOnOthers === true) return [];
-  if (streams.length + roles.length === 0 && copies === undefined) return [];
+  if (roles.length === 0 && copies === undefined) return [];
   const subject = 'all stored data';
   const names = listNames(dataNodes.map(({ name }) => name));
   if (dataNodes.length === 0) {
     const message = 'no node has a data folder, so it is lost when all nodes stop, as in a power failure';
-    return [{ subject, message, remedy: 'give three nodes the option `data`' }];
+    return [{ subject, message, remedy: 'give three nodes the options `data` and `registry`' }];
   }
   const remedy = 'run three nodes with data folders on three machines';
   if (dataNodes.length === 1) return [{ subject, message: `only ${names} has a data folder and runs`, remedy }];
@@ -163,12 +128,18 @@ function checkVoterZones(zones: readonly (string | undefined)[]): readonly WeakP
 function checkRegistry({ voters, self }: StorageLayout): readonly WeakPoint[] {
   if (voters.length !== 1) return [];
   const message = `its only voter is ${self}, so resources and jobs are lost with that disk`;
-  return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
+  return [
+    {
+      subject: 'registry',
+      message,
+      remedy: 'name three voters in the option `registry`, and add them with `scalebus registry voters add`',
+    },
+  ];
 }
 
 function checkStream(
   { name, definition, replicas }: StreamLayout,
-  nodeCopies: ReplicationFactor | undefined,
+  nodeCopies: ReplicationOption | undefined,
 ): readonly WeakPoint[] {
   // Such a stream only caches files from another cluster, so losing it costs just another transfer.
   if (name.startsWith(hubCacheStreamPrefix)) return [];
@@ -176,31 +147,22 @@ function checkStream(
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one replica, so its records are lost with the disk of its leader';
     // The queue of a bridge, but not its stream of dead letters.
-    const isQueue = nodeCopies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
-    return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', nodeCopies) }];
+    const isQueue = name.startsWith('bridge.') && !name.endsWith('.dead');
+    const remedy = isQueue ? queueRemedy : 'give it `copies: 3`';
+    return [{ subject, message, remedy: nodeCopies === 1 ? 'run three nodes with data folders as voters' : remedy }];
   }
-  // The option `copies` has given the stream more replicas, but it becomes strict only once a second one is in sync.
+  // The stream has been given more replicas, but it becomes strict only once a second one is in sync.
   if (awaitsStrict(definition)) {
     const message =
       'its second replica is not in sync, so only the disk of its leader has its records, also the new ones';
     return [{ subject, message, remedy: 'stop no node until this line has gone; the replica catches up by itself' }];
   }
-  if (nodeCopies !== undefined && definition.strict !== true && replicas === 1) {
-    const message =
-      'it has no second in-sync replica and is not strict, so a receipt or an acknowledgement can mean one disk';
-    const remedy =
-      'start the other nodes, and stop none until this line has gone; or make it strict, so that writers wait';
-    return [{ subject, message, remedy }];
-  }
-  // Without the option `copies`, a stream that records topics of the bus misses events during a failover.
-  if (nodeCopies !== undefined || (definition.topics ?? []).length === 0) return [];
-  return [
-    {
-      subject,
-      message: 'it misses the events that are published while its leader is replaced',
-      remedy: enableReplication,
-    },
-  ];
+  if (nodeCopies === 1 || definition.strict === true || replicas > 1) return [];
+  const message =
+    'it has no second in-sync replica and is not strict, so a receipt or an acknowledgement can mean one disk';
+  const remedy =
+    'start the other nodes, and stop none until this line has gone; or make it strict, so that writers wait';
+  return [{ subject, message, remedy }];
 }
 
 function checkRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): readonly WeakPoint[] {
@@ -212,26 +174,9 @@ function checkRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): 
   }
   if (strict || isLossless) return [];
   const message = 'if both halves of a partition change the same key, the change of one is dropped';
-  return [{ subject, message, remedy: `${enableReplication}, and do not define it with \`strict: false\`` }];
-}
-
-function checkReports({ roles, copies, reliesOnOthers }: StorageLayout): readonly WeakPoint[] {
-  // Such a node cannot set `copies`. It may still load the devices, just to answer a query.
-  const takesReports = roles.some(({ role }) => role === 'mqtt' || (role === 'devices' && reliesOnOthers !== true));
-  if (copies !== undefined || !takesReports) return [];
-  const message = 'a stream, rule or bridge whose node fails misses reports that were acknowledged';
-  return [{ subject: 'reports of devices', message, remedy: enableReplication }];
-}
-
-function checkUnawaitedSinks({ unawaitedConsumers: unlisted, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
-  if (!dataNodes.some(({ copies }) => copies !== undefined)) return [];
-  const message = `acknowledgements do not wait for it on ${self}, which has no data folder, so it can miss reports`;
-  const remedy = 'run it on nodes with a data folder and the option `copies`; a document names its nodes in `nodes`';
-  return unlisted.map((subject) => ({ subject, message, remedy }));
-}
-
-function remedyOf(specificRemedy: string, copies: ReplicationFactor | undefined): string {
-  return copies === undefined ? `${specificRemedy}, or ${enableReplication}` : specificRemedy;
+  return [
+    { subject, message, remedy: 'run three voters with data folders, and do not define it with `strict: false`' },
+  ];
 }
 
 const roleWords: ReadonlyMap<string, string> = new Map([

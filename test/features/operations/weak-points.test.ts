@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { stripVTControlCharacters } from 'node:util';
 import { type Logger, silentLogger } from '../../../src/base/logger.ts';
 import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
 import { healthOf, mergeWeakPoints } from '../../../src/host/node-health.ts';
@@ -26,7 +25,7 @@ function createLogged(): { cluster: SimCluster; logger: Logger; lines: string[] 
 }
 
 function isAboutRegistry(line: string): boolean {
-  return line.includes('option copies needs');
+  return line.includes('of the registry') && line.includes('found');
 }
 
 async function defineData(cluster: SimCluster): Promise<void> {
@@ -45,18 +44,18 @@ async function subjectsOf(cluster: SimCluster, node: ClusterNode): Promise<reado
 }
 
 describe('the single points of failure', () => {
-  it('are each listed once in a cluster without replication', async () => {
-    const cluster = await startAll(() => ({}));
+  it('are each listed once in a cluster with one replica', async () => {
+    const cluster = await startAll(() => ({ copies: 1 }));
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
     await defineData(cluster);
     const subjects = await subjectsOf(cluster, cluster.node('b'));
-    assert.deepEqual(subjects, ['objects of the type order', 'stream plain', 'stream reports']);
+    assert.deepEqual(subjects, ['stream plain']);
     const waited = await cluster.settle(cluster.node('b').resources.wait(1, 0));
     assert.deepEqual(weakPointsToLines(waited), []);
   });
 
   it('do not include reports because a node without data has loaded the devices of a replicated cluster @slow', async () => {
-    const cluster = await startAll(() => ({ copies: 3 }));
+    const cluster = await startAll(() => ({}));
     const app = await cluster.settle(cluster.start('app', { registry: stored.registry }));
     await cluster.settle(Promise.all(names.map((name) => cluster.node(name).devices.list())));
     await cluster.pass(5000);
@@ -66,13 +65,13 @@ describe('the single points of failure', () => {
   });
 
   it('are absent with replication on three machines @slow', async () => {
-    const cluster = await startAll(() => ({ copies: 3 }));
+    const cluster = await startAll(() => ({}));
     await defineData(cluster);
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
   });
 
   it('include a bridge queue with one replica, until the suggested fix is applied @slow', async () => {
-    const cluster = await startAll(() => ({ copies: 3 }));
+    const cluster = await startAll(() => ({}));
     const { resources } = cluster.node('b');
     const apply = async (fields: string): Promise<string> => {
       const text = `kind: bridge\nname: up\nserver: tcp://cloud\nnodes: [a]\nforwards: [/up]\n${fields}\n`;
@@ -87,8 +86,8 @@ describe('the single points of failure', () => {
     assert.equal(await apply('queue: { copies: 3 }\nwhenSplit: one'), '');
   });
 
-  it('include a stream from before replication was enabled, until its first follower is in sync @slow', async () => {
-    const cluster = await startAll(() => ({}));
+  it('include a stream from before the cluster had replicas, until its first follower is in sync @slow', async () => {
+    const cluster = await startAll(() => ({ copies: 1 }));
     const stream = await cluster.settle(cluster.node('a').streams.define('old'));
     for (let count = 0; count < 3; count += 1) await cluster.settle(stream.append(new Uint8Array(500_000)));
     await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
@@ -105,7 +104,7 @@ describe('the single points of failure', () => {
   });
 
   it('include a stream with its own copies option while its appends are confirmed by only one disk @slow', async () => {
-    const cluster = await startAll(() => ({ copies: 3 }));
+    const cluster = await startAll(() => ({}));
     const node = cluster.node('a');
     const stream = await cluster.settle(node.streams.define('own', { copies: 1 }));
     for (let count = 0; count < 20; count += 1) await cluster.settle(stream.append(new Uint8Array(500_000)));
@@ -113,7 +112,7 @@ describe('the single points of failure', () => {
       healthOf(node)
         .weakPoints()
         .some(({ subject }) => subject === 'stream own');
-    const changed = node.streams.update('own', { copies: 3 });
+    const changed = node.streams.update('own', { copies: 3, strict: false });
     const seen = new Set<string>();
     for (let copies = 1; copies === 1;) {
       const receipt = stream.append(1).then((one) => ({ ...one, isNamed: isNamed() }));
@@ -129,19 +128,6 @@ describe('the single points of failure', () => {
     assert.ok(isNamed());
   });
 
-  it('include nodes that disagree about replication, in the status and in the log @slow', async () => {
-    const warnings: string[] = [];
-    const logger = { error() {}, info() {}, debug() {}, warn: (text: string) => void warnings.push(text) };
-    const cluster = await startAll((name) => (name === 'c' ? {} : { copies: 3, logger }));
-    const lines = weakPointsToLines(await cluster.settle(cluster.node('c').resources.status()));
-    assert.deepEqual(lines.map(stripVTControlCharacters), [
-      'What one failure can lose:',
-      '  option copies: it is 3 on a, b; not set on c, so a node without it acknowledges reports that a rule, bridge or stream can miss, and its rules can lose their outputs',
-      '    give all nodes with a data folder the same value, and restart them in turn',
-    ]);
-    await cluster.until(() => warnings.some((text) => text.includes('disagree about the option copies')));
-  });
-
   it('do not include a missing registry in the log of a voter that starts slowly', async () => {
     const { cluster, logger, lines } = createLogged();
     await cluster.settle(cluster.start('a', { ...stored, copies: 3 }));
@@ -155,32 +141,25 @@ describe('the single points of failure', () => {
 
   it('name late voters as a possible cause of a missing registry, and log when it is found', async () => {
     const { cluster, logger, lines } = createLogged();
-    await cluster.settle(cluster.start('a', { data: 'data', copies: 3, logger }));
+    await cluster.settle(cluster.start('a', { data: 'data', copies: 3, registry: false, logger }));
     await cluster.pass(31_000);
     await cluster.settle(cluster.start('b', { data: 'data', copies: 3, registry: true }));
     await cluster.pass(5000);
     assert.deepEqual(lines.filter(isAboutRegistry), [
-      'error: the option copies needs a registry, and this node has found none: start the voters, and check the seeds. Give the option registry only if the cluster has never had one',
-      'info: this node has found the registry that the option copies needs',
+      'error: this node has found no voter of the registry, so it acknowledges no reports: start the voters, and check the seeds. Give the option registry only if the cluster has never had one',
+      'info: this node has found the voters of the registry',
     ]);
   });
 
-  it('include a single node, its only voter, and replication without a registry', async () => {
-    for (const [options, expected] of [
-      [{ registry: true }, ['all stored data', 'registry', 'stream plain']],
-      [{ copies: 2 }, ['option copies', 'all stored data']],
-    ] as const) {
-      const cluster = new SimCluster(1, ['a']);
-      const node = await cluster.settle(cluster.start('a', { data: 'data', ...options }));
-      if ('registry' in options) await cluster.settle(node.streams.define('plain'));
-      const found = await cluster.settle(
-        invokeOnNode(node.rpc, { node: 'a', timeoutMs: 5000 }, 'weakPoints', undefined),
-      );
-      assert.deepEqual(
-        found.map(({ subject }) => subject),
-        expected,
-      );
-    }
+  it('include a single node and its only voter', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const node = await cluster.settle(cluster.start('a', { data: 'data' }));
+    await cluster.settle(node.streams.define('plain'));
+    const found = await cluster.settle(invokeOnNode(node.rpc, { node: 'a', timeoutMs: 5000 }, 'weakPoints', undefined));
+    assert.deepEqual(
+      found.map(({ subject }) => subject),
+      ['all stored data', 'registry', 'stream plain'],
+    );
   });
 
   it('cannot be fixed by replication on a node without a data directory', async () => {

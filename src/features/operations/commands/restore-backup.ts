@@ -31,8 +31,6 @@ export interface RestoreRequest {
 interface RestoredCluster {
   readonly label: string;
   readonly voters: readonly NamedVoter[];
-  /** True if the original cluster had the option `copies`, which the restored one then needs too. */
-  readonly hasReplication: boolean;
   /** The `slots` option with which the MQTT broker has stored its sessions, or `undefined` if there was no broker. */
   readonly brokerSlots: number | undefined;
 }
@@ -126,7 +124,8 @@ async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup
       'registry: true',
       'data: data',
       `processes: ${nodes.length}`,
-      ...(prepared.hasReplication ? [`copies: ${Math.min(nodes.length, 3)}`] : []),
+      // The only voter would otherwise give the data one replica.
+      `copies: ${Math.min(nodes.length, 3)}`,
       // The stored MQTT sessions and retained messages can only be read through a broker, so configure one. It requires
       // a login, or every user of the machine could read them.
       ...(prepared.brokerSlots === undefined
@@ -169,11 +168,8 @@ async function restoreDirectories(
       writeRestoreNote(state, label, backup.recordedMs);
       await state.stored();
     }
-    // The backup has no config files, so infer the option `copies` from the data: only the nodes of a cluster with that
-    // option write the state table named `takers`.
-    const hasReplication = [...directories.values()].some(({ state }) => state.table('takers').size > 0);
     const [brokerSlots] = [...directories.values()].flatMap(({ state }) => readStoredSlots(state, 'mqtt') ?? []);
-    return { label, voters: registry?.voters ?? [], hasReplication, brokerSlots };
+    return { label, voters: registry?.voters ?? [], brokerSlots };
   });
 }
 
