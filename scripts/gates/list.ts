@@ -32,9 +32,6 @@ const basicProcessTests = /^test\/integration\/(?:access\/|link\/|failing-output
 const sampleBridgeTest = 'test/servers/bridge-redis.test.ts';
 const sampleRegistry = { test: 'test/servers/registry-stores.test.ts', suite: 'the registry in etcd' };
 
-/** The faults that also meet a cluster in which each workload asks for its own copies. */
-const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
-
 /** These files run alone. The first would starve the gates beside it, and the second keeps all cores busy. */
 const exclusiveTests = new Set(['test/bench/overload.test.ts', 'test/integration/jobs/kills.test.ts']);
 
@@ -56,7 +53,7 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
   const gates = [
     wholeSet('fast', 'all cores'),
     wholeSet('medium', 'all cores'),
-    faultTrial('copies', 'kill'),
+    faultTrial('kill'),
     starvedNode(),
     wholeSet('reference', 'all cores'),
     // This is the longest of the remaining gates, so it starts first and gets a whole core.
@@ -96,8 +93,7 @@ export function listLongStages(): Stage[] {
     withVariables('FUZZ_FRAMES=1000000', wholeSet('fast', 'all cores')),
     wholeSet('medium', 'all cores'),
     withVariables('SCALEBUS_LONG=1', wholeSet('reference', 'all cores')),
-    ...Object.keys(faults).map((name) => faultTrial('copies', name)),
-    ...plainFaults.map((name) => faultTrial('plain', name)),
+    ...Object.keys(faults).map((name) => faultTrial(name)),
     withVariables('SCALEBUS_LONG=1', starvedNode()),
     wholeSet('package', 'internet'),
     check('site', 'npm run docs:build'),
@@ -150,11 +146,11 @@ function historyOnCurrentPostgres(): Gate {
 }
 
 /** Four nodes with three replicas that get half a core do not recover in time. */
-function faultTrial(cluster: string, fault: string): Gate {
-  const gate = wholeSet('faults', cluster === 'copies' ? 'all cores' : 'core');
-  const name = `faults/${cluster}/${fault}`;
+function faultTrial(fault: string): Gate {
+  const gate = wholeSet('faults', 'all cores');
+  const name = `faults/${fault}`;
   const command = toCommand('faults', ['test/faults/real-nodes.test.ts']);
-  return withVariables(`FAULT_CLUSTERS=${cluster} FAULT_NAMES=${fault}`, { ...gate, name, command });
+  return withVariables(`FAULT_NAMES=${fault}`, { ...gate, name, command });
 }
 
 /** The healthy nodes of this test must not be starved too. */

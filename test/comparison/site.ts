@@ -84,7 +84,7 @@ export class Site {
     await Promise.all(nodes.map((node) => this.#startModules(node)));
     if (edgeResources.length === 0) return;
     const edge = { hub: [...firstServers, ...spareServers].map(addressOf), name: 'hall', key: edgeKey };
-    const alone = { label: 'edge', seeds: [], data: '/data', registry: true, copies: 1 } as const;
+    const alone = { label: 'edge', seeds: [], data: '/data' } as const;
     await this.sim.start('edge', { ...alone, edge, logger: this.#logger });
     await this.apply(this.edge, edgeResources);
     await startBroker(this.edge);
@@ -160,7 +160,6 @@ export class Site {
     return this.sim.start(name, {
       ...this.#memberOptions(),
       data: '/data',
-      copies: 3,
       accounts,
       tags: { role: 'server' },
     });

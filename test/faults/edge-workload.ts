@@ -28,10 +28,10 @@ async function openAtEdge({ node }: WorkloadContext): Promise<Workload> {
   };
 }
 
-async function openAtHub({ node, names, isFirstStart, hasCopies }: WorkloadContext): Promise<Workload> {
+async function openAtHub({ node, names, isFirstStart }: WorkloadContext): Promise<Workload> {
   if (isFirstStart && node.name === names[0]) {
     const sources = [{ edge: '*', stream: 'readings' }];
-    await node.streams.define('collected', hasCopies ? { sources } : { sources, strict: true });
+    await node.streams.define('collected', { sources });
   }
   const stream = await node.streams.open('collected');
   return {

@@ -29,13 +29,13 @@ export interface Scene {
 export interface Fault {
   /** The words in the title of its test. */
   readonly title: string;
-  /** With replication, the healthy nodes should be without a success for no longer than this. */
+  /** The healthy nodes should be without a success for no longer than this. */
   readonly goalSeconds?: number;
-  /** With replication, the median write on the healthy nodes should take at most so many times as long as before. */
+  /** The median write on the healthy nodes should take at most so many times as long as before. */
   readonly goalSlowdown?: number;
-  /** It needs five members, and so replication. */
+  /** It needs five members. */
   readonly hitsTwo?: true;
-  /** It needs two spare nodes, and so replication. */
+  /** It needs two spare nodes. */
   readonly grows?: true;
   readonly disk?: DiskKind;
   /** Resolves when the fault is healed. */

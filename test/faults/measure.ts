@@ -10,7 +10,7 @@ const withGoals = Object.entries(faults).flatMap(([name, { goalSeconds, goalSlow
   (goalSeconds ?? goalSlowdown) === undefined ? [] : name,
 );
 // No wait is longer than its fault, so a fault lasts twice as long as the highest goal.
-const defaults = { FAULT_CLUSTERS: 'copies', FAULT_NAMES: withGoals.join(), FAULT_SEEDS: '3', FAULT_SECONDS: '20' };
+const defaults = { FAULT_NAMES: withGoals.join(), FAULT_SEEDS: '3', FAULT_SECONDS: '20' };
 const measured: Measured[] = [];
 // One at a time, because clusters side by side slow each other down.
 for (const trial of readPlan({ ...defaults, ...process.env }).trials) {

@@ -35,7 +35,7 @@ const started = node.start();
 const startBroker = keepSuccess(() =>
   createMqttBroker(node, { listen: brokerAddress, devices: true, queueMax: 100_000 }).start(),
 );
-const context = { ...order, scalebus, node, startBroker, hasCopies: options.copies !== undefined };
+const context = { ...order, scalebus, node, startBroker };
 const openers = new Map(
   Object.entries(workloads).map(([name, kind]) => [
     name,

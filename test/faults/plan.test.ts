@@ -3,16 +3,13 @@ import { faults } from './faults.ts';
 import { commandOf, readPlan } from './plan.ts';
 
 describe('the plan of the fault tests', () => {
-  it('assigns each three-node fault to the cluster without replication once in four seeds', () => {
-    const { trials } = readPlan({ FAULT_SEEDS: '4', FAULT_CLUSTERS: 'copies,plain' });
-    const plain = trials.filter(({ cluster }) => cluster === 'plain');
-    const expected = Object.entries(faults).flatMap(([name, { hitsTwo, grows }]) => (hitsTwo || grows ? [] : name));
-    assert.deepEqual(plain.map(({ name }) => name).toSorted(), expected.toSorted());
-    assert.equal(trials.length - plain.length, 4 * Object.keys(faults).length);
+  it('has each fault once for each seed', () => {
+    const names = readPlan({ FAULT_SEEDS: '2' }).trials.map(({ name }) => name);
+    assert.deepEqual(names, [...Object.keys(faults), ...Object.keys(faults)]);
   });
 
   it('reproduces each single run from its command', () => {
-    for (const trial of readPlan({ FAULT_FROM: '7', FAULT_SECONDS: '20', FAULT_CLUSTERS: 'copies,plain' }).trials) {
+    for (const trial of readPlan({ FAULT_FROM: '7', FAULT_SECONDS: '20' }).trials) {
       const variables = Array.from(
         commandOf(trial).matchAll(/(\w+)=(\S+)/g),
         ([, name = '', value]) => [name, value] as const,
@@ -28,6 +25,5 @@ describe('the plan of the fault tests', () => {
   it('rejects variables that select nothing', () => {
     assert.throws(() => readPlan({ FAULT_NAMES: 'kill,flood' }), /"flood": give some of stop,kill/);
     assert.throws(() => readPlan({ FAULT_SEEDS: '0' }), /integer/);
-    assert.throws(() => readPlan({ FAULT_CLUSTERS: 'plain', FAULT_NAMES: 'two-kills' }), /no trial/);
   });
 });

@@ -5,8 +5,6 @@ import { workloads } from './workloads.ts';
 
 /** One fault on one new cluster. */
 export interface Trial {
-  /** `copies` has the node option `copies: 3`. In `plain`, each workload asks for its own copies. */
-  readonly cluster: 'copies' | 'plain';
   readonly name: string;
   readonly fault: Fault;
   readonly seed: number;
@@ -24,34 +22,17 @@ export interface Plan {
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
-/** Beside the cluster with replication, the one without it gets each fault in one of so many seeds. */
-const plainEvery = 4;
-
 /** Reads the variables `FAULT_…`, which docs/internals/fault-tests.md lists. Throws for a value that means nothing. */
 export function readPlan(variables: Variables, cores?: number): Plan {
   const firstSeed = findCount(variables, 'FAULT_FROM') ?? 1;
   const seeds = Array.from({ length: findCount(variables, 'FAULT_SEEDS') ?? 1 }, (_, index) => firstSeed + index);
-  const clusters = readNames(variables, 'FAULT_CLUSTERS', ['copies', 'plain'] as const);
   const names = readNames(variables, 'FAULT_NAMES', Object.keys(faults));
   const chosen = readNames(variables, 'FAULT_WORKLOADS', Object.keys(workloads));
   const seconds = findCount(variables, 'FAULT_SECONDS');
-  const isThinned = clusters.length > 1 && variables['FAULT_NAMES'] === undefined;
-  const trials: Trial[] = [];
-  for (const seed of seeds) {
-    for (const cluster of clusters) {
-      const own = listWorkloads(cluster).filter((name) => chosen.includes(name));
-      for (const [index, [name, fault]] of Object.entries(faults).entries()) {
-        const isLeftOut =
-          cluster === 'plain' &&
-          (fault.hitsTwo || fault.grows || (isThinned && index % plainEvery !== seed % plainEvery));
-        if (isLeftOut || !names.includes(name) || own.length === 0) continue;
-        trials.push({ cluster, name, fault, seed, workloads: own, seconds });
-      }
-    }
-  }
-  if (trials.length === 0) {
-    throw new Error('the variables choose no trial: reports, the history and five nodes need the cluster copies');
-  }
+  const chosenFaults = Object.entries(faults).filter(([name]) => names.includes(name));
+  const trials = seeds.flatMap((seed) =>
+    chosenFaults.map(([name, fault]) => ({ name, fault, seed, workloads: chosen, seconds })),
+  );
   return { trials, jobs: readJobs(variables, cores) };
 }
 
@@ -61,15 +42,11 @@ function readJobs(variables: Variables, cores = availableParallelism()): number 
 }
 
 /** The command that runs this trial alone. */
-export function commandOf({ cluster, name, seed, workloads: chosen, seconds }: Trial): string {
-  const words = [`FAULT_CLUSTERS=${cluster}`, `FAULT_NAMES=${name}`, `FAULT_FROM=${seed}`];
-  if (chosen.length < listWorkloads(cluster).length) words.push(`FAULT_WORKLOADS=${chosen.join()}`);
+export function commandOf({ name, seed, workloads: chosen, seconds }: Trial): string {
+  const words = [`FAULT_NAMES=${name}`, `FAULT_FROM=${seed}`];
+  if (chosen.length < Object.keys(workloads).length) words.push(`FAULT_WORKLOADS=${chosen.join()}`);
   if (seconds !== undefined) words.push(`FAULT_SECONDS=${seconds}`);
   return `${words.join(' ')} npm run test:faults`;
-}
-
-function listWorkloads(cluster: Trial['cluster']): readonly string[] {
-  return Object.keys(workloads).filter((name) => cluster === 'copies' || !workloads[name]?.needsCopies);
 }
 
 function findCount(variables: Variables, name: string): number | undefined {

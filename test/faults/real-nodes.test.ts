@@ -23,8 +23,8 @@ describe('nodes with real processes, disks and networks lose no confirmed data',
   });
 
   for (const trial of plan.trials) {
-    const { cluster, fault, seed } = trial;
-    it(`${cluster === 'copies' ? 'with' : 'without'} replication, after ${fault.title}, seed ${seed}`, function one() {
+    const { fault, seed } = trial;
+    it(`after ${fault.title}, seed ${seed}`, function one() {
       const obstacle = obstacles.get(fault.disk ?? 'memory');
       if (obstacle === undefined) return queue.outcomeOf(trial);
       process.stdout.write(`      skipped: ${obstacle}\n`);

@@ -10,7 +10,7 @@ export type ReportWay = 'mqtt3' | 'mqtt5' | 'http' | 'coap';
 const reports = '/device/{product}/{device}/message/property/report';
 /** A time that is ahead of a node counts as none. This one is in the past also for a clock that is a year behind. It is too old for the history. */
 const meterStartMs = Date.UTC(2024, 0);
-/** Nothing here has a setting for its safety: the node option `copies` alone must keep the reports. */
+/** Nothing here has a setting for its safety: the defaults must keep the reports. */
 const plant = `
 kind: stream
 name: reports

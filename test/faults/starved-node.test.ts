@@ -55,7 +55,7 @@ class Plant {
     for (const name of names) {
       const host = this.#hostOf(name);
       const own = { name, listen: `${host}:7700`, mqtt: `${host}:1883`, data: join(this.#folder, name) };
-      const config = JSON.stringify({ ...own, seeds: voters, registry: voters, copies: 3, profile: 'lan' });
+      const config = JSON.stringify({ ...own, seeds: voters, registry: voters, profile: 'lan' });
       const words = ['node', '--config', this.#write(`${name}.yaml`, config)];
       this.#nodes.set(name, this.#programs.runCommand(name, words, keys));
     }

@@ -7,31 +7,18 @@ const recoveryGoalSeconds = 15;
 
 /** The times of each fault and workload beside their goals, as medians over the seeds. */
 export function timesToText(measured: readonly Measured[]): string {
-  return (['copies', 'plain'] as const)
-    .flatMap((cluster) => {
-      const own = measured.filter(({ trial }) => trial.cluster === cluster);
-      if (own.length === 0) return [];
-      const slowed = own.filter(({ trial }) => trial.fault.goalSlowdown !== undefined);
-      return [
-        toTable('seconds without a success on the healthy nodes', own, 'waitMs'),
-        toTable('seconds from the end of the fault until writes work on all nodes', own, 'recoveryMs'),
-        ...(slowed.length === 0
-          ? []
-          : [
-              toTable(
-                'the median write on the healthy nodes, as a multiple of that before the fault',
-                slowed,
-                'slowdown',
-              ),
-            ]),
-      ];
-    })
-    .join('\n\n');
+  if (measured.length === 0) return '';
+  const slowed = measured.filter(({ trial }) => trial.fault.goalSlowdown !== undefined);
+  const slowdownTitle = 'The median write on the healthy nodes, as a multiple of that before the fault';
+  return [
+    toTable('Seconds without a success on the healthy nodes', measured, 'waitMs'),
+    toTable('Seconds from the end of the fault until writes work on all nodes', measured, 'recoveryMs'),
+    ...(slowed.length === 0 ? [] : [toTable(slowdownTitle, slowed, 'slowdown')]),
+  ].join('\n\n');
 }
 
 function toTable(title: string, measured: readonly Measured[], time: 'waitMs' | 'recoveryMs' | 'slowdown'): string {
   const names = [...new Set(measured.map(({ workload }) => workload))];
-  const hasCopies = measured.some(({ trial }) => trial.cluster === 'copies');
   const faults = new Map(measured.map(({ trial }) => [trial.name, trial.fault]));
   const rows = Array.from(faults, ([name, { goalSeconds, goalSlowdown }]) => {
     const own = measured.filter(({ trial }) => trial.name === name);
@@ -44,7 +31,7 @@ function toTable(title: string, measured: readonly Measured[], time: 'waitMs' | 
     });
     return [name, String(own.length / names.length), String(goal ?? '-'), ...cells];
   });
-  const head = `${hasCopies ? 'With' : 'Without'} replication: ${title} (medians; * is above the goal)`;
+  const head = `${title} (medians; * is above the goal)`;
   return `${head}\n${alignRows([['fault', 'seeds', 'goal', ...names], ...rows], 1)}`;
 }
 

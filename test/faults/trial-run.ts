@@ -82,7 +82,7 @@ class TrialRun {
     const onArrival = ({ name, id }: Arrival): void =>
       this.#traffic.find((one) => one.name === name)?.history.arrive(id);
     this.#nodes = machines.map((machine) => {
-      const order = { names, options: optionsOf(machine, members, trial) };
+      const order = { names, options: optionsOf(machine, members) };
       const logFile = join(this.#folder, `${machine.name}.log`);
       return new NodeProcess(machine, { program, order, onArrival, logFile, isSpare: spares.includes(machine) });
     });
@@ -172,7 +172,7 @@ class TrialRun {
     // Nobody writes now. A workload is read until it is right on all nodes at once.
     const open = new Set(this.#traffic);
     const check = async (one: Traffic): Promise<readonly string[]> => {
-      const isStrict = one.kind.isStrictIn === 'all' || one.kind.isStrictIn === this.#trial.cluster;
+      const isStrict = one.kind.isStrict === true;
       const faults = (await Promise.all(this.#members.map((node) => one.check(node, isStrict)))).flat();
       if (faults.length === 0) open.delete(one);
       return faults;
@@ -212,10 +212,16 @@ class TrialRun {
   }
 }
 
-function optionsOf({ name, host, data }: Machine, members: readonly Machine[], { cluster }: Trial): NodeOptions {
+/** No option asks for safety: the data directories and the voters must be enough. */
+function optionsOf({ name, host, data }: Machine, members: readonly Machine[]): NodeOptions {
   const addresses = members.map(({ address }) => address);
   const own = { name, host, data, insecure: true };
   if (name === edgeName) return { ...own, label: name, seeds: [], edge: { hub: addresses, key: edgeKey } };
-  const member = { ...own, seeds: addresses, registry: { voters: addresses }, accounts: { [edgeName]: edgeKey } };
-  return cluster === 'copies' ? { ...member, copies: 3, history: true } : member;
+  return {
+    ...own,
+    seeds: addresses,
+    registry: { voters: addresses },
+    accounts: { [edgeName]: edgeKey },
+    history: true,
+  };
 }

@@ -24,8 +24,6 @@ export interface WorkloadContext {
   readonly names: readonly string[];
   /** False after a restart. */
   readonly isFirstStart: boolean;
-  /** The cluster has replication, so the workload gives no settings of its own. */
-  readonly hasCopies: boolean;
   /** Starts the one MQTT broker of this node, if it does not run yet. */
   readonly startBroker: () => Promise<unknown>;
   /** Tells the test that a number has reached the end that the workload promises. */
@@ -35,10 +33,8 @@ export interface WorkloadContext {
 /** A workload as the test process knows it. */
 export interface WorkloadKind extends Promises {
   readonly open: (context: WorkloadContext) => Promise<Workload>;
-  /** Its promises hold only with replication. */
-  readonly needsCopies?: true;
-  /** The clusters in which it is strict. There a read that ends without an error MUST have every confirmed write, also the first read. */
-  readonly isStrictIn?: 'all' | 'copies';
+  /** A read that ends without an error MUST have every confirmed write, also the first read. */
+  readonly isStrict?: true;
   /** Its writers are at the edge, and not on the members. */
   readonly writesAtEdge?: true;
   /** A write costs much, so there are fewer of them. */
@@ -53,48 +49,36 @@ const keys = Array.from({ length: 16 }, (_, index) => `key${index}`);
 
 /** All workloads, by the name that `FAULT_WORKLOADS` takes. They run at the same time, as they do for users. */
 export const workloads: Readonly<Record<string, WorkloadKind>> = {
-  'strict-stream': { open: (context) => openStreams(context, 'strict'), end: 'consumer', isStrictIn: 'all' },
-  stream: { open: (context) => openStreams(context, 'copied'), end: 'consumer', isStrictIn: 'copies' },
-  object: { open: openObjects, isStrictIn: 'all' },
-  set: { open: openSet, isStrictIn: 'copies' },
-  map: { open: openMap, isStrictIn: 'copies' },
+  stream: { open: openStreams, end: 'consumer', isStrict: true },
+  object: { open: openObjects, isStrict: true },
+  set: { open: openSet, isStrict: true },
+  map: { open: openMap, isStrict: true },
   session: { open: openMqtt },
-  registry: { open: openRegistry, isStrictIn: 'all' },
-  lock: { open: openLocks, isStrictIn: 'all', isHeavy: true, waitsForSession: true },
+  registry: { open: openRegistry, isStrict: true },
+  lock: { open: openLocks, isStrict: true, isHeavy: true, waitsForSession: true },
   job: { open: openJobs, end: 'handler', isHeavy: true },
-  edge: { open: openEdge, isStrictIn: 'all', writesAtEdge: true },
-  history: { open: openReadings, needsCopies: true, isStrictIn: 'copies' },
-  compaction: { open: openCompaction, needsCopies: true, isStrictIn: 'copies', isBackground: true },
+  edge: { open: openEdge, isStrict: true, writesAtEdge: true },
+  history: { open: openReadings, isStrict: true },
+  compaction: { open: openCompaction, isStrict: true, isBackground: true },
   'mqtt3-report': reports('mqtt3'),
   'mqtt5-report': reports('mqtt5'),
   'http-report': reports('http'),
   'coap-report': reports('coap'),
-  latest: { open: openLatest, isAtLeastOnce: true, needsCopies: true, isHeavy: true },
+  latest: { open: openLatest, isAtLeastOnce: true, isHeavy: true },
 };
 
 /** A report without an acknowledgement may have reached only some sinks, and a device repeats it. */
 function reports(way: ReportWay): WorkloadKind {
   const open = (context: WorkloadContext): Promise<Workload> => openReports(context, way);
-  return {
-    open,
-    end: 'target of the bridge',
-    isAtLeastOnce: true,
-    needsCopies: true,
-    isStrictIn: 'copies',
-    isHeavy: true,
-  };
+  return { open, end: 'target of the bridge', isAtLeastOnce: true, isStrict: true, isHeavy: true };
 }
 
-/** Each node is the first leader of one stream, so every fault hits a leader and a copy. */
-async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'): Promise<Workload> {
-  const { node, names, isFirstStart, hasCopies, onArrival } = context;
-  const strict = kind === 'strict';
-  const copied = hasCopies ? {} : ({ copies: 2 } as const);
-  const settings = strict ? { strict } : copied;
-  if (isFirstStart) await node.streams.define(`${kind}-${node.name}`, settings);
+/** Each node is the first leader of one stream, so every fault hits a leader and a follower. */
+async function openStreams({ node, names, isFirstStart, onArrival }: WorkloadContext): Promise<Workload> {
+  if (isFirstStart) await node.streams.define(`stream-${node.name}`);
   const streams = new Map<string, Package.EventStream>();
   async function open(name: string): Promise<Package.EventStream> {
-    const stream = streams.get(name) ?? (await node.streams.open(`${kind}-${name}`));
+    const stream = streams.get(name) ?? (await node.streams.open(`stream-${name}`));
     if (streams.has(name)) return stream;
     streams.set(name, stream);
     stream.consumer('count', { from: 'start', ackWait: '3s' }).handle(({ value }) => onArrival(Number(value)));
@@ -103,14 +87,14 @@ async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'):
   return {
     async write(id, lane) {
       const { sequence } = await (await open(pick(names, lane))).append(id, { id: String(id) });
-      return strict ? sequence : undefined;
+      return sequence;
     },
     async read() {
       const held: Held[] = [];
       for (const name of names) {
         // The checker finds what a gap hides.
         for await (const { value, sequence } of (await open(name)).read({ untilNow: true, onGap: () => undefined })) {
-          held.push(strict ? { id: Number(value), place: sequence } : { id: Number(value) });
+          held.push({ id: Number(value), place: sequence });
         }
       }
       return held;
@@ -118,9 +102,8 @@ async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'):
   };
 }
 
-async function openObjects({ node, hasCopies }: WorkloadContext): Promise<Workload> {
+async function openObjects({ node }: WorkloadContext): Promise<Workload> {
   const type = await node.objects.define('list', {
-    ...(hasCopies ? {} : { strict: true }),
     slots: 16,
     state: { ids: [] as number[] },
     methods: { add: ({ state }, id: number) => state.ids.push(id) },

@@ -71,7 +71,8 @@ describe('the reference installation, under load', function production() {
   useInstallation(this);
 
   it('starts with the previous release, and delivers each report to all its destinations', async () => {
-    await installation.start('previous');
+    // The previous release acknowledges reports before it stores them, unless it has this line.
+    await installation.start('previous', firstNodes, `${guideBlock('node.yaml')}\ncopies: 3`);
     await checkHealthy();
   });
 
@@ -79,6 +80,7 @@ describe('the reference installation, under load', function production() {
     for (const name of firstNodes) {
       await drain(name);
       await installation.untilDevicesProceed();
+      installation.configure(name);
       await start(name);
     }
     const members = await machines.type('npx scalebus members --json');
@@ -170,16 +172,15 @@ describe('the reference installation, under load', function production() {
 
 describe('the reference installation, from one node to a second site', function growing() {
   useInstallation(this);
-  const withFields = (fields: string): string =>
-    guideBlock('node.yaml').replace(/^seeds:.*\nregistry:.*\ncopies:.*/m, fields);
+  const withFields = (fields: string): string => guideBlock('node.yaml').replace(/^seeds:.*\nregistry:.*/m, fields);
   let saved: readonly Report[];
 
-  it('refuses a second node without the option copies, and grows to three', async () => {
-    await installation.start('current', ['a'], withFields('seeds: []\nregistry: true\ncopies: 1'));
+  it('refuses a second node without voters, and grows to three', async () => {
+    await installation.start('current', ['a'], withFields('seeds: []'));
     installation.configure('b', withFields('seeds: [10.0.0.1:7700]\njoinTimeout: 1m'));
     machines.start('b');
     assert.equal(await machines.node('b').exit(waitMs), 2);
-    assert.match(machines.node('b').errors, /takes no clients, .* same value of copies/);
+    assert.match(machines.node('b').errors, /both have a data directory.* add `registry: \[/);
     await installation.untilDevicesProceed();
 
     for (const name of firstNodes) installation.configure(name);

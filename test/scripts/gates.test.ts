@@ -78,7 +78,7 @@ describe('the gates', () => {
       [
         'fast',
         'medium',
-        'faults/copies/kill',
+        'faults/kill',
         'faults/starved-node',
         'reference',
         'slow/state',
