@@ -38,8 +38,8 @@ export const roles: Roles = {
 async function define(node: Scalebus.ClusterNode, name: string): Promise<void> {
   await until('all nodes', () => node.members().length === 4);
   // A strict stream always syncs.
-  const keeping = name === 'synced' ? { strict: true } : { sync: 'never' as const };
-  const stream = await node.streams.define(name, { copies: 3, ...keeping });
+  const keeping = name === 'synced' ? {} : { strict: false, sync: 'never' as const };
+  const stream = await node.streams.define(name, keeping);
   await until('both followers', async () => (await stream.info()).copyNodes?.length === 2, 50_000);
 }
 

@@ -18,7 +18,7 @@ export const roles: Roles = {
   node: async ({ index, ports, mqttPort, data }: FleetNodeSetup): Promise<Actor> => {
     const scalebus = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
     const seeds = ports.map((port) => `127.0.0.1:${port}`);
-    const cluster = { seeds, registry: { voters: seeds }, copies: 3 as const };
+    const cluster = { seeds, registry: { voters: seeds } };
     const node = scalebus.createNode({ name: `n${index}`, port: ports[index] ?? 0, data, ...cluster });
     await node.start();
     await scalebus.createMqttBroker(node, { listen: `127.0.0.1:${mqttPort}`, devices: true }).start();

@@ -71,7 +71,7 @@ const cases: readonly NodeCase[] = [
     concurrency: 8192,
     goals: {},
     once: async (crew) => {
-      const { info } = await startNode(crew);
+      const { info } = await startNode(crew, { more: { registry: true } });
       const { agent } = await startNode(crew, { more: { seeds: [info.address] } });
       await agent.ask('appendCopied', 30_000, deadlineMs);
       return toRound(await agent.ask<StreamResult>('appendCopied', 150_000, deadlineMs));

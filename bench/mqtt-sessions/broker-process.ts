@@ -4,7 +4,6 @@ import { placementOf } from '../../src/state/placement/feature.ts';
 
 /** What the parent learns. */
 export interface BrokerState {
-  readonly seed: string;
   readonly port: number;
   readonly cpuUs: number;
   readonly rssBytes: number;
@@ -12,8 +11,9 @@ export interface BrokerState {
   readonly isCalm: boolean;
 }
 
-const [seed = '', data = ''] = process.argv.slice(2);
-const node = createNode({ port: 0, seeds: seed === '' ? [] : [seed], ...(data === '' ? {} : { data }) });
+const [port = '', addresses = '', data = ''] = process.argv.slice(2);
+const seeds = addresses.split(',');
+const node = createNode({ port: Number(port), seeds, ...(data === '' ? {} : { data, registry: { voters: seeds } }) });
 await node.start();
 const broker = createMqttBroker(node, { listen: '127.0.0.1:0' });
 await broker.start();
@@ -22,7 +22,6 @@ const placement = await placementOf(node);
 function report(): void {
   const { user, system } = process.cpuUsage();
   process.send?.({
-    seed: node.address,
     port: Number(broker.address.split(':')[1]),
     cpuUs: user + system,
     rssBytes: process.memoryUsage.rss(),

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../harness/clock.ts';
+import { freePort } from '../harness/ports.ts';
 import type { BrokerState } from './broker-process.ts';
 import { SmallClient } from './small-client.ts';
 
@@ -23,8 +24,9 @@ const chosen = cases.filter(([name]) => args.has(name));
 let ports: readonly number[] = [];
 
 try {
-  const first = await startBroker('');
-  ports = [first, ...(await Promise.all([startBroker(first.seed), startBroker(first.seed)]))].map(({ port }) => port);
+  const nodePorts = [await freePort(), await freePort(), await freePort()];
+  const seeds = nodePorts.map((port) => `127.0.0.1:${port}`);
+  ports = (await Promise.all(nodePorts.map((port) => startBroker(port, seeds)))).map(({ port }) => port);
   for (let step = 0; !(await readStates()).every(({ isCalm }) => isCalm); step += 1) {
     assert.ok(step < 600, 'the slots are in their places within a minute');
     await pause(100);
@@ -157,9 +159,10 @@ function connectTo(node: number, clientId: string, clean = true): SmallClient {
   return new SmallClient(ports[node % ports.length] ?? 0, clientId, clean);
 }
 
-function startBroker(seed: string): Promise<BrokerState> {
+function startBroker(nodePort: number, seeds: readonly string[]): Promise<BrokerState> {
   const child = fork(new URL('broker-process.js', import.meta.url), [
-    seed,
+    String(nodePort),
+    seeds.join(),
     folder === undefined ? '' : join(folder, String(children.length)),
   ]);
   children.push(child);

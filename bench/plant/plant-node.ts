@@ -36,15 +36,17 @@ export const roles: Roles = {
     if (entry === packageEntry) sizeHeap();
     const scalebus = (await import(pathToFileURL(entry).href)) as typeof Scalebus;
     const seeds = ports.map((port) => `127.0.0.1:${port}`);
-    const cluster =
-      ports.length === 1 ? { registry: true } : { registry: { voters: seeds.slice(0, 3) }, copies: 3 as const };
+    const voters = ports.length > 1 && { registry: { voters: seeds.slice(0, 3) } };
+    // 0.4.0 acknowledges only what is stored if it has this option.
+    const replicas = entry !== packageEntry && { copies: 3 as const };
     const node = scalebus.createNode({
       name: `n${index}`,
       port: ports[index] ?? 0,
       seeds,
       data,
       history: hasHistory && { partitions },
-      ...cluster,
+      ...voters,
+      ...replicas,
       ...(lingerMaxMs !== undefined && { lingerMaxMs }),
     });
     await node.start();

@@ -54,7 +54,7 @@ async function compare(): Promise<void> {
     }
   }
   for (const target of ['a hanging server', 'a full stream'] as const) {
-    parts.push(await measureOnNewNode(1, { copies: 1 }, (place) => measureStuck(place, target)));
+    parts.push(await measureOnNewNode(1, {}, (place) => measureStuck(place, target)));
   }
   show(
     parts.flatMap(({ rows }) => rows),
@@ -68,7 +68,7 @@ async function compare(): Promise<void> {
  */
 async function measureOnNewNode(
   qos: 0 | 1,
-  replication: { readonly copies?: 1 | 2 },
+  replication: { readonly copies?: 2 },
   measure: (place: Place) => Promise<Figures>,
 ): Promise<Figures> {
   const folder = mkdtempSync(join(tmpdir(), 'bench-tenants-'));

@@ -69,7 +69,7 @@ async function startNodes(count: number, stops: Stops): Promise<readonly Cluster
   const nodes = voters.map((address, index) => {
     const name = `node-${index + 1}`;
     const port = Number(address.split(':')[1]);
-    return createNode({ ...shared, ...(count === 3 && { copies: 3 }), name, port, data: join(folder, name) });
+    return createNode({ ...shared, name, port, data: join(folder, name) });
   });
   stops.push(() => Promise.all(nodes.map((node) => node.stop())));
   await Promise.all(nodes.map((node) => node.start()));

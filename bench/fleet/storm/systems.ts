@@ -54,7 +54,7 @@ async function configureScalebus(name: string, dist: string, site: Site): Promis
   const commands = (await freePorts(3)).map((port, index) => {
     const mqttBroker = { listen: toUrl(site, port), tls: site.tls, logins: [{ kind: 'devices' }] };
     const data = join(site.folder, `n${index}`);
-    const config = { name: `n${index}`, listen: seeds[index], seeds, data, copies: 3, lingerMax, mqttBroker };
+    const config = { name: `n${index}`, listen: seeds[index], seeds, data, lingerMax, mqttBroker };
     const file = write(site, `n${index}.yaml`, [JSON.stringify(config)]);
     return { program: process.execPath, args: [cli, 'node', '--config', file, '--registry', seeds.join()], port };
   });
