@@ -42,10 +42,16 @@ async function watch(port: number, filter: string, seen: { topic: string; text: 
   return { client, seen };
 }
 
-async function startNode(fields: Record<string, unknown>, seeds: readonly string[] = []): Promise<ClusterNode> {
-  const node = createNode({ port: 0, seeds, joinTimeoutMs, data: join(folder, 'data'), logger: false });
+async function startVoter(): Promise<ClusterNode> {
+  const data = join(folder, 'data');
+  const node = createNode({ port: 0, seeds: [], joinTimeoutMs, data, registry: true, logger: false });
   ends.push(() => node.stop());
   await node.start();
+  return node;
+}
+
+async function startNode(fields: Record<string, unknown>): Promise<ClusterNode> {
+  const node = await startVoter();
   await node.bridges.start('up', fields);
   return node;
 }
@@ -142,19 +148,23 @@ describe('a bridge to mosquitto', function () {
       connect_timeout: '2s',
       probe: { every: '200ms', over: '0s' },
       queue: { copies: 2 },
+      // The last of the two nodes must go on alone.
+      whenSplit: 'both',
       forwards: ['/plant/*'],
     };
+    const node = await startVoter();
     const home = startPrograms().run(
       'home',
       `import { createNode } from 'scalebus';
-      const node = createNode({ port: 0, seeds: [], data: ${JSON.stringify(join(folder, 'home'))} });
+      const node = createNode({ port: 0, seeds: ['${node.address}'], data: ${JSON.stringify(join(folder, 'home'))} });
       await node.start();
       await node.bridges.start('up', ${JSON.stringify(fields)});
       console.log('at', node.address);`,
     );
-    const node = await startNode(fields, (await home.until(/^at (\S+)\n/m, 0, patienceMs)).slice(1));
+    await home.until(/^at (\S+)\n/m, 0, patienceMs);
+    await node.bridges.start('up', fields);
     const queue = await node.streams.open('bridge.up');
-    await eventually('the copy', async () => (await queue.info()).copy !== undefined, patienceMs);
+    await eventually('the copy', async () => (await queue.info()).copy === node.name, patienceMs);
     let count = 0;
     const send = (): Promise<unknown> =>
       Promise.all(Array.from({ length: 500 }, () => node.bridges.send('up', '/plant/a', (count += 1))));

@@ -96,8 +96,8 @@ describe('the commands of a hub after an outage of its edge @slow', () => {
     });
   }
 
-  it('are the same with replication, and the other steps run for every change', async () => {
-    const site = await startSite(rulesWithEnd['a rule behind an alarm'] ?? [], { hubNode, edgeNode });
+  it('do not keep the other steps from running for every change', async () => {
+    const site = await startSite(rulesWithEnd['a rule behind an alarm'] ?? []);
     const changes = site.hub.bus.subscribe('/chained/*', () => undefined);
     assert.deepEqual([await runCut(site), changes.stats.received], [[...closed, 'open ended'], 15]);
   });

@@ -107,7 +107,7 @@ describe('the history of a device at a broker', () => {
   });
 });
 
-describe('a history without the `copies` option', () => {
+describe('a history in a cluster with one replica', () => {
   it('has no replica on another node', async () => {
     const site = await Site.openWith({ data: 'data', history: true }, 'b');
     const { history, streams, parts } = site.node('a');

@@ -28,6 +28,8 @@ const variants = ['alone', 'copies', 'both', 'one'] as const;
 
 class BridgeRun {
   readonly #variant: (typeof variants)[number];
+  /** Whether the bridge has `when_split: both`. The variant `copies` has it in every second run. */
+  readonly #sendsFromBothSides: boolean;
   readonly #names: readonly string[];
   readonly #chaos: ChaosRun;
   readonly #registry: MemoryRegistry;
@@ -44,6 +46,8 @@ class BridgeRun {
 
   constructor(seed: number) {
     this.#variant = variants[seed % variants.length] ?? 'alone';
+    const isSecondRun = Math.floor(seed / variants.length) % 2 === 1;
+    this.#sendsFromBothSides = this.#variant === 'both' || (this.#variant === 'copies' && isSecondRun);
     this.#names = this.#variant === 'alone' ? ['a'] : ['a', 'b', 'c'];
     this.#chaos = new ChaosRun(seed, this.#names, ['nodeFaults']);
     this.#registry = new MemoryRegistry(this.#chaos.cluster.network.machine('registry').clock);
@@ -77,21 +81,18 @@ class BridgeRun {
   /** Heals the network and starts the nodes that are down. Resolves when the queue can survive the next failure. */
   async #healAndRestart(): Promise<void> {
     const { cluster, missing: stoppedNodes } = this.#chaos;
-    const isStrict = this.#variant === 'one';
     const fields = {
       server: this.#targets.map(({ name }) => `tcp://${name}`),
       connect_timeout: '1s',
       backoff_max: '2s',
       probe: { every: '1s', successes: 2, over: '1s' },
       batch: { messages: 3 },
-      queue: { copies: this.#variant === 'alone' ? 1 : 2 },
-      when_split: isStrict ? 'one' : 'both',
+      ...(this.#sendsFromBothSides && { when_split: 'both' }),
       forwards: ['/plant/**'],
     };
     cluster.network.faults.heal();
-    for (const name of stoppedNodes) {
-      await cluster.settle(cluster.start(name, { data: 'data', ...(isStrict ? { registry: this.#registry } : {}) }));
-    }
+    const options = this.#variant === 'alone' ? {} : ({ registry: this.#registry, copies: 2 } as const);
+    for (const name of stoppedNodes) await cluster.settle(cluster.start(name, { data: 'data', ...options }));
     await cluster.settle(Promise.all(stoppedNodes.map((name) => cluster.node(name).bridges.start('up', fields))));
     await this.#until(async () => {
       const queues = await Promise.all(
