@@ -72,8 +72,11 @@ export class SimCluster {
   readonly #generations = new Map<string, number>();
   readonly #names: readonly string[];
   readonly #seeds: readonly string[];
-  /** The voters of nodes that have a data directory but no option `registry`. Empty once a test has named its own. */
-  #defaultVoters: readonly string[] | undefined;
+  /**
+   * For each cluster, the voters of nodes that have a data directory but no option `registry`. Empty once a test has
+   * named its own.
+   */
+  readonly #defaultVoters = new Map<string, readonly string[]>();
 
   /** `names` are the machines, with one node on each. The first three are the seeds. */
   constructor(seed: number, names: readonly string[]) {
@@ -101,7 +104,7 @@ export class SimCluster {
   /**
    * Starts a node on its machine. Resolves like `ClusterNode.start`, in simulated time. `wireVersions` makes it
    * behave like a release with other wire versions. Unless a node has the option `registry`, the first one with `data`
-   * becomes the only voter.
+   * becomes the only voter of its cluster.
    */
   async start(name: string, options: NodeOptions = {}, wireVersions?: WireVersions): Promise<ClusterNode> {
     const generation = (this.#generations.get(name) ?? 0) + 1;
@@ -196,9 +199,12 @@ export class SimCluster {
   }
 
   #chooseRegistry(candidates: readonly string[], options: NodeOptions): Pick<NodeOptions, 'registry'> {
-    if (options.registry !== undefined) this.#defaultVoters = [];
+    // An edge is a cluster of its own, even if it has the label of its hub.
+    const cluster = options.label ?? (options.edge === undefined ? '' : `edge ${candidates[0]}`);
+    if (options.registry !== undefined) this.#defaultVoters.set(cluster, []);
     if (!hasDataOption(options)) return {};
-    const voters = (this.#defaultVoters ??= candidates.map((host) => addressToText({ host, port: simPort })));
+    const addresses = candidates.map((host) => addressToText({ host, port: simPort }));
+    const voters = this.#defaultVoters.getOrInsert(cluster, addresses);
     return voters.length === 0 ? {} : { registry: { voters } };
   }
 

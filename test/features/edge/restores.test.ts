@@ -210,7 +210,12 @@ describe('a hub of two nodes', () => {
     const { cluster } = pair;
     const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
     const hubs = ['hub', 'other'];
-    const options = { data: 'data', registry, accounts: { edge1: { key: accounts.edge1, follow: ['orders'] } } };
+    const options = {
+      data: 'data',
+      registry,
+      copies: 1 as const,
+      accounts: { edge1: { key: accounts.edge1, follow: ['orders'] } },
+    };
     const start = (name: string): Promise<unknown> => pair.settle(cluster.start(name, options), 60_000);
     const append = async (values: readonly number[]): Promise<void> => {
       await cluster.pass(30_000);

@@ -50,8 +50,7 @@ const duringCut: Readonly<Record<string, readonly object[]>> = {
   ended: [{ wet: false }, { wet: true }, { wet: false }],
   again: [{ wet: false }, { wet: true }],
 };
-const hubNode = { copies: 1, registry: { voters: ['hub:7700'] } } as const;
-const edgeNode = { copies: 1 } as const;
+const hubNode = { registry: { voters: ['hub:7700'] } } as const;
 const closed = ['again', 'lasting', 'once', 'partial', 'second'].map((id) => `close ${id}`);
 
 async function startSite(rules: readonly string[], options?: PairOptions): Promise<EdgeSite> {
@@ -286,7 +285,7 @@ describe('the commands of a hub after an outage of its edge @slow', () => {
   };
   for (const [name, interrupt] of Object.entries(interruptions)) {
     it(`wait for the rest of a slow backlog, also through ${name}`, async () => {
-      const options = { edge: { bytesPerSecond: 1000 }, hubNode, edgeNode, others: ['second'] };
+      const options = { edge: { bytesPerSecond: 1000 }, hubNode, others: ['second'] };
       const site = await startSite(rulesWithEnd['an alarm'] ?? [], options);
       const [first, commands] = [site.hub, collectCommands(site)];
       // With this many sensors, each node of the hub owns some.
