@@ -117,7 +117,7 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
     return lab.cluster;
   },
   broker: async (see) => {
-    const brokers = new SimBrokers(1, three, {}, withReplication(['a']));
+    const brokers = new SimBrokers(1, three, {}, { ...withReplication(['a']), copies: 3 });
     await brokers.open(['a'], '', measured());
     await see(brokers.cluster, /MQTT broker/);
     for (const name of ['b', 'c']) await brokers.open([name], '', measured());
@@ -210,7 +210,7 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
     return cluster;
   },
   link: async (see) => {
-    const plant = await Plant.of({ a: measured(), b: measured(), c: measured() });
+    const plant = await Plant.of(Object.fromEntries(three.map((name) => [name, measured({ copies: 1 })])));
     plant.network.faults.cut('b', 'c');
     plant.network.faults.cut('c', 'b');
     await see(plant, /link from . to .*goes through node a/);

@@ -100,9 +100,8 @@ describe('the readiness of a node', function readiness() {
     await cluster.until(() => reasonOf(cluster, 'a') === 'ready');
   });
 
-  it('lasts in a partition without replication, because the node continues alone @slow', async () => {
-    const { copies: _copies, ...plain } = options;
-    const brokers = await startBrokers({}, plain);
+  it('lasts in a partition of nodes without data, because the node continues alone @slow', async () => {
+    const brokers = await startBrokers({}, {});
     const reasons = await watch(brokers.cluster, nodes, async () => {
       await cutOff(brokers, 'a');
       await brokers.cluster.pass(20_000);

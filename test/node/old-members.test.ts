@@ -95,7 +95,7 @@ describe('the hello of a member', () => {
     await cluster.until(() => links.findLink('b') !== undefined);
     // A link lists only what both options name, so `memberCapability` is not among these.
     const expected = `call-trace-1 clock exempt-commits-1 group-acks-1 group-load-1 group-only-1 has:label:scalebus
-      idempotency-1 job-controls-1 job-streams-1 mqtt-late-retain-1 mqtt-settled-1 object-headers-1 own-address
+      has:voters:0 idempotency-1 job-controls-1 job-streams-1 mqtt-late-retain-1 mqtt-settled-1 object-headers-1 own-address
       partitions-1 placement relay rsocket-long shapes-1`;
     assert.deepEqual([...(links.findLink('b')?.peer.capabilities ?? [])].toSorted(), expected.split(/\s+/));
   });

@@ -155,7 +155,7 @@ describe('the outage', () => {
     const metrics = new CountedMetrics();
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-    const { cluster } = await startNodes(2, three, () => ({ metrics, logger }));
+    const { cluster } = await startNodes(2, three, () => ({ metrics, logger, copies: 1 }));
     const { calls, events } = useAll(cluster, 'a', 'b');
     const random = cluster.simulator.random.fork('blocks');
     const block = async (name: string): Promise<void> => {

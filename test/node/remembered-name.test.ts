@@ -56,7 +56,7 @@ describe('the node name in a data directory', () => {
 
   it('lets copies run together that were made before directories had an identity', async () => {
     for (const name of ['a', 'b']) cpSync('test/fixtures/data-format-1', join(root, name), { recursive: true });
-    const first = await start({ name: 'a', data: join(root, 'a') });
+    const first = await start({ name: 'a', data: join(root, 'a'), registry: true });
     const seeds = [first.address];
     const second = await start({ name: 'b', data: join(root, 'b'), seeds, joinRequired: true, joinTimeoutMs: 10_000 });
     assert.deepEqual([first.state, second.state, second.members().length], ['running', 'running', 2]);

@@ -38,7 +38,7 @@ describe('the status of a cluster', function status() {
         `voter ${name}:7700 at-risk: It does not answer. The registry has 2 of its 3 voters, and needs 2.`,
       ]);
       assert.match(concerns, /^copies at-risk: .*stream orders \(2 of 3\)/m);
-      assert.match(concerns, /^option copies at-risk: It asks for 3/m);
+      assert.match(concerns, /^number of replicas at-risk: The data should have 3/m);
       await cluster.settle(cluster.start(name, withReplication(names)));
     }
   });

@@ -476,7 +476,8 @@ describe('the data key @slow', () => {
     it(`is not forced on a mixed cluster by an empty node that has run alone with ${what} key`, async () => {
       const vault = await Vault.of({ a: { dataKey: first }, b: {} });
       vault.network.faults.isolate('x');
-      await vault.settle(vault.start('x', { data: 'data', dataKey }));
+      // With `copies`, a new node does not wait for the voters.
+      await vault.settle(vault.start('x', { data: 'data', copies: 2, dataKey }));
       await vault.until(() => vault.hasErased('x'));
       vault.network.faults.heal();
       await vault.until(() => vault.running.every((name) => vault.node(name).members().length === 3));
