@@ -276,7 +276,8 @@ export type {
 } from './features/history/api.ts';
 
 // Rules and alarms
-export { type NodeRules, type RuleOptions, startRules } from './features/rules/node-rules.ts';
+export { type NodeRules, replayRule, type RuleOptions, startRules } from './features/rules/node-rules.ts';
+export type { RuleReplay } from './features/rules/cluster/rule-results.ts';
 export type { Alarm, AlarmPage, AlarmQuery, Alarms, Mute, MuteChange } from './features/rules/api/rule-state.ts';
 export { clusterAlarms } from './features/rules/cluster/cluster-alarms.ts';
 export type { RuleStats } from './features/rules/runner-options.ts';

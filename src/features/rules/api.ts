@@ -167,6 +167,10 @@ export interface RuleCounters {
   fired: number;
   /** Actions that failed, and expressions that failed outside of an event. */
   actionsFailed: number;
+  /** Failed actions that were stored as dead letters. */
+  deadLettered?: number;
+  /** Failed actions whose dead letter could not be stored. */
+  abandoned?: number;
   /** Events whose `time` was more than a minute ahead. The current time was used instead. */
   future: number;
   /** Events from a clock that was reset. The current time was used instead. */

@@ -2,10 +2,11 @@ import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { ClusterError, readField } from '../../base/errors.ts';
-import { callback, code, count, fields, list, map, text } from '../../config/kinds.ts';
+import { boolean, callback, code, count, fields, list, map, text } from '../../config/kinds.ts';
 import { read as readFields } from '../../config/read.ts';
 import { decodeTextFile } from '../../config/text-file.ts';
 import type { RuleExtensions } from './api.ts';
+import type { RuleReplay } from './cluster/rule-results.ts';
 import type { RuleSource } from './rule-compiler.ts';
 import type { RuleFault } from './rule-file-error.ts';
 import type { CompiledRule } from './rule-reader.ts';
@@ -25,6 +26,7 @@ const optionFields = fields({
   functions: map(callback()),
   expressionStepsMax: count({ min: 100_000 }),
 });
+const replayFields = fields({ commands: boolean({ defaultValue: false }) });
 const filesField = list(text(), { expected: "an array of strings, such as ['cool.yaml']" });
 
 /** Rules that run at one node, together with the other nodes that loaded the same files. */
@@ -68,6 +70,24 @@ export async function startRules(
   };
   const removeStopHook = parts.onStop('rules', stop);
   return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
+}
+
+/**
+ * Retries the dead letters of a rule that runs anywhere in the cluster, from a file or as a resource. Rejects with
+ * `not-found` for an unknown rule, and with `conflict` if the rule is paused or a replay is still running.
+ */
+export async function replayRule(
+  node: HostNode,
+  name: string,
+  options: {
+    /** Also replays the letters that send a command, however old they are. @defaultValue false */
+    readonly commands?: boolean;
+  } = {},
+): Promise<RuleReplay> {
+  checkRunning(node);
+  const { commands } = readFields(replayFields, options, { ownerName: 'replayRule' });
+  const { replayInCluster } = await import('./cluster/rule-service.ts');
+  return replayInCluster(toBuiltInNode(node), name, commands);
 }
 
 /**

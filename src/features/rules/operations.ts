@@ -21,10 +21,10 @@ import type { Startup } from '../../host/startup.ts';
 import type { ResourceDifference, ResourceSource } from '../../state/resources/api.ts';
 import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.ts';
 import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.ts';
-import type { RuleCheck, RuleInfo, RulePage, DryRunRequest, TrialResult } from './cluster/rule-results.ts';
+import type { RuleCheck, RuleInfo, RulePage, RuleReplay, DryRunRequest, TrialResult } from './cluster/rule-results.ts';
 import { rulesService as rules } from './cluster/service-name.ts';
 import { alarmToLine } from './commands/alarm-lines.ts';
-import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.ts';
+import { activityToLine, infoToLines, replayToLines, rowToLines, stateToLines } from './commands/rule-lines.ts';
 import { muteOperations } from './mutes/mute-operations.ts';
 import { receiverOperations } from './receivers/receiver-operations.ts';
 import type { RuleActivity } from './rule-view.ts';
@@ -43,6 +43,7 @@ type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
 const list = defineWire(rules, 'list', call<ClusterInput<{ after?: string; limit?: number }>, RulePage>(idempotent));
 const info = defineWire(rules, 'info', call<ClusterInput<{ name: string; key?: string }>, RuleInfo>(idempotent));
 const pause = defineWire(rules, 'pause', call<ClusterInput<{ name: string; paused: boolean }>, Paused>(idempotent));
+const replay = defineWire(rules, 'replay', call<ClusterInput<{ name: string; commands?: boolean }>, RuleReplay>());
 /** The live trace of a rule: at most 200 entries a second from each node. */
 const tap = defineWire(rules, 'tap', stream<ClusterInput<{ name: string; summary?: boolean }>, RuleActivity>());
 
@@ -60,6 +61,7 @@ const manage = { right: ['manage', 'rules'] } as const;
 const rule = required('the rule');
 const text = required('YAML with one or more rules');
 const dryRun = { ...manage, input: fields({ text }), audit: false } as const;
+const commandsHelp = 'also replay those that send a command, however old they are';
 const note = flag('--note <TEXT>', 'a note that is published with the change');
 const edge = flag('--edge <NAME>', 'the edge that has the alarm, if several have one for this key');
 const changeAlarm = {
@@ -147,6 +149,24 @@ export const operations = [
     usage: 'rule resume <name>',
     summary: 'resume a paused rule',
     run: (work, { name }) => pauseRule(work, name, false),
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'retry the dead letters of a rule',
+    input: fields({ name: rule, commands: optional(commandsHelp, boolean()) }),
+    wire: replay,
+    tenants: { input: toClusterRule, output: unchanged },
+    http: 'POST /api/rules/replay',
+    audit: ['name'],
+    cli: {
+      usage: 'rule replay <name>',
+      flags: fields({ commands: flag('--commands', commandsHelp, boolean()) }),
+      show: ({ print }, result, { name }) => {
+        print(result, replayToLines(result));
+        if (result.failed === 0) return;
+        throw new ClusterError('remote', `actions have failed again; see scalebus stream read rule.${name}.dead`);
+      },
+    },
   }),
   defineOperation({
     ...view,

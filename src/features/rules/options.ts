@@ -250,7 +250,10 @@ export const actionFields = {
   steps,
   /** Steps that run concurrently. */
   parallel: steps,
-  /** The retry policy for each action. @defaultValue no retries */
+  /**
+   * The retry policy for each action, also for commands. What fails for good becomes a dead letter.
+   * @defaultValue what is safe to repeat is retried for an hour
+   */
   retry: either([retryFields, retriesField, timesFields]),
   /** Steps that run after a failure. They can use `error.step`, `error.code` and `error.message`. */
   onFailure: steps,

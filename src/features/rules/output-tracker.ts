@@ -108,11 +108,15 @@ export class OutputTracker {
   }
 
   /**
-   * Resolves with true when every output so far is stored or permanently rejected, and with false if the rule or its
-   * node stops first.
+   * Resolves with true when every output is stored or permanently rejected, and with false if the rule or its node
+   * stops first. That includes outputs that are added while it waits, as by an action that was retried.
    */
-  whenStored(): Promise<boolean> {
-    return this.#allStored ?? Promise.resolve(true);
+  async whenStored(): Promise<boolean> {
+    for (let awaited; awaited !== this.#allStored;) {
+      awaited = this.#allStored;
+      if ((await awaited) === false) return false;
+    }
+    return true;
   }
 
   async #retry(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
@@ -127,7 +131,7 @@ export class OutputTracker {
         if (result.status === 'fulfilled') return true;
         const error = ClusterError.from(result.reason, 'internal');
         // A permanent rejection also settles the output.
-        if (!this.#isRetryable(target, error)) return true;
+        if (!this.isRetryable(target, error)) return true;
         step.isFull = error.code === 'disk-full';
         // Outputs for the same target wait for their retries in a shared queue.
         if (!cancel.cancelled) await (retrySlot ??= joinRetries(this.#deps, target)).wait(isAtLimit(error));
@@ -139,7 +143,8 @@ export class OutputTracker {
     }
   }
 
-  #isRetryable({ kind, name }: StepTarget, { code }: ClusterError): boolean {
+  /** True if `send` tries again after this error. */
+  isRetryable({ kind, name }: StepTarget, { code }: ClusterError): boolean {
     // A bridge also gives `not-found` while all its nodes are down, so retry as long as the target may still exist.
     if (code === 'not-found') return this.#deps.sinks.mayBeListed(kind, name);
     // A bridge times out only after it has queued the message. A stream may not have the record, and deduplicates by

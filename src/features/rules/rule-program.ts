@@ -8,6 +8,7 @@
 import { ClusterError } from '../../base/errors.ts';
 import { findMissingField } from '../../expression/missing-fields.ts';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.ts';
+import type { RunningFlow } from './failures/running-flow.ts';
 import type { RunActions } from './flow/flow-runner.ts';
 import type { RuleScheduler } from './scheduling/rule-scheduler.ts';
 import type { NotifySteps } from './steps/notify-steps.ts';
@@ -21,6 +22,7 @@ export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'servi
   readonly scheduler?: RuleScheduler | undefined;
   readonly alarmMessages?: AlarmMessages | undefined;
   readonly notifySteps?: NotifySteps;
+  readonly flow?: RunningFlow | undefined;
   readonly monitor?: RuleMonitor;
   /** Returns true once a later version of the rule is running. */
   readonly isReplaced?: () => boolean;

@@ -6,6 +6,7 @@ import type { Startable } from '../../base/lifecycle.ts';
 import { findTenant } from '../../base/tenant-names.ts';
 import type { PartialLag } from '../../host/lags.ts';
 import type { RuleKeyInfo, RuleTrace } from './api/rule-state.ts';
+import type { RuleReplay } from './cluster/rule-results.ts';
 import type { CompiledRule } from './rule-reader.ts';
 import { type RuleRunnerDeps, type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.ts';
 import { RunningRule } from './running-rule.ts';
@@ -72,7 +73,7 @@ export class RuleRunner implements Startable {
   findTenantError(): string | undefined {
     const [rule] = this.#rules;
     if (rule === undefined || findTenant(rule.rule.name) === undefined) return undefined;
-    return rule.monitor.findTenantError() ?? rule.messages.findSendError();
+    return rule.monitor.findTenantError() ?? rule.messages.findSendError() ?? rule.failedActions?.findError();
   }
 
   /** Returns a hint that names the devices for which a tenant's rule fails. */
@@ -102,6 +103,11 @@ export class RuleRunner implements Startable {
   /** A paused rule drops the events that this node receives, and its timers are frozen. */
   pause(name: string, isPaused: boolean): void {
     this.#find(name).pause(isPaused);
+  }
+
+  /** Replays the dead letters of a rule. */
+  replay(name: string, sendsCommands: boolean): Promise<RuleReplay> {
+    return this.#find(name).replay(sendsCommands);
   }
 
   /** Queries the owner of a key for the state that the rule has for it. */

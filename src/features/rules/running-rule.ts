@@ -7,7 +7,8 @@ import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/
 import type { PartialLag } from '../../host/lags.ts';
 import { createEventEvaluator, type Verdict } from './event-evaluator.ts';
 import { RuleAttributes } from './attributes/rule-attributes.ts';
-import type { RunActions } from './flow/flow-runner.ts';
+import type { RuleReplay } from './cluster/rule-results.ts';
+import { FailedActions } from './failures/failed-actions.ts';
 import { resolveOutdated } from './outdated-messages.ts';
 import { OutputTracker } from './output-tracker.ts';
 import type { RuleEvent } from './machine/rule-effects.ts';
@@ -44,6 +45,7 @@ import { AlarmMessages } from './steps/alarm-messages.ts';
 import { NotifySteps } from './steps/notify-steps.ts';
 
 type Processor = StatelessProcessor | StatefulProcessor;
+type Actions = Pick<RuleVersion, 'runActions' | 'flow'>;
 
 /** An event whose evaluation has yielded: as it was received (`given`), and as the rule sees it (`event`). */
 type YieldedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
@@ -109,6 +111,8 @@ type YieldedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | u
 export class RunningRule {
   readonly monitor: RuleMonitor;
   readonly messages: RuleMessages;
+  /** `undefined` in a dry run. */
+  readonly failedActions: FailedActions | undefined;
   readonly #parts: RuleParts;
   readonly #cancel = new CancelSource();
   /** The active subscriptions, by a key that changes whenever a subscription must be replaced. */
@@ -137,7 +141,7 @@ export class RunningRule {
     // A placeholder: no event arrives before the first `run`.
     this.#version = { rule, removed: deviceKeys, joins: undefined, evaluate: () => false, runActions: () => undefined };
     this.monitor = new RuleMonitor(rule.name, deps, quota);
-    this.messages = new RuleMessages(rule.name, deps, this.monitor);
+    this.messages = new RuleMessages(rule.name, deps, this.monitor, () => this.#version.flow);
     this.#parts = {
       deps,
       options,
@@ -150,6 +154,8 @@ export class RunningRule {
       version: () => this.#version,
       attributes: () => this.#attributes,
     };
+    const deadLetters = deps.host?.deadLettersOf?.(rule.name);
+    this.failedActions = deadLetters && new FailedActions(rule.name, this.#parts, deadLetters);
     this.#stateless = new StatelessProcessor(this.#parts);
     this.#processor = this.#stateless;
     this.pause(false);
@@ -175,14 +181,14 @@ export class RunningRule {
       deps.logger.warn('a rule is doubtful', { file: next.file, doubt: warning });
     }
     const notifySteps = new NotifySteps(this.messages);
-    const runActions = this.#buildActions(next, notifySteps);
+    const actions = this.#buildActions(next, notifySteps);
     if (notifySteps.senders.size > 0) await this.messages.open(notifySteps);
     const isStateful = next.role !== undefined;
     const cluster =
       isStateful || this.#stateless.storesEvents(next) ? await ruleHostOf(this.#parts).cluster?.() : undefined;
     const joins = isStateful || next.joins.length > 0 ? await this.#openJoins(next) : undefined;
     if (!hasSameTopics(this.rule, next) && tenancy.queue.isBusy) await tenancy.queue.drain(options.drainMs);
-    await this.#switchTo(next, runActions, joins, cluster);
+    await this.#switchTo(next, actions, joins, cluster);
     await this.messages.use(notifySteps);
     if (replication.kind === 'standalone') return;
     await replication.sink.use(
@@ -198,6 +204,11 @@ export class RunningRule {
     if (isPaused !== this.#isPaused) this.keyed?.state.pause(isPaused);
     this.#isPaused = isPaused;
     if (this.#subscriptions.size > 0 && this.#sinkStopped === undefined) this.#updateSubscriptions();
+  }
+
+  /** Replays the rule's dead letters on this node. */
+  replay(sendsCommands: boolean): Promise<RuleReplay> {
+    return must(this.failedActions, 'a rule on a node').replay(sendsCommands, () => this.#isPaused);
   }
 
   /** Stops receiving events. `stop` calls it again, because a `run` that was in progress may have subscribed since. */
@@ -235,6 +246,7 @@ export class RunningRule {
     if (idle !== undefined) await idle;
     cancelDeadline();
     this.#cancel.cancel();
+    await this.failedActions?.stop();
     this.#closeJoins(undefined);
     this.#attributes?.close();
     await this.messages.stop(false);
@@ -428,14 +440,18 @@ export class RunningRule {
 
   // Switching to a new version.
 
-  #buildActions(next: CompiledRule, notifySteps: NotifySteps): RunActions {
+  #buildActions(next: CompiledRule, notifySteps: NotifySteps): Actions {
     const { deps, tenancy, cancel, monitor } = this.#parts;
     const { bus, clock, services } = deps;
     const gate = tenancy.kind === 'operator' ? tenancy.queue : undefined;
-    const parts = { bus, clock, services, cancel, notifySteps, monitor, isReplaced: () => this.rule !== next };
-    if (next.role === undefined) return buildForEvents(next, { ...parts, scheduler: gate?.scheduler }, monitor);
+    const flow = this.failedActions?.createFlow(next);
+    const parts = { bus, clock, services, cancel, notifySteps, flow, monitor, isReplaced: () => this.rule !== next };
+    if (next.role === undefined) {
+      return { flow, runActions: buildForEvents(next, { ...parts, scheduler: gate?.scheduler }, monitor) };
+    }
     const alarmMessages = next.plan.alarm && new AlarmMessages(() => this.keyed);
-    return buildForOutputs(next, { ...parts, alarmMessages, scheduler: gate?.outputScheduler }, monitor);
+    const runActions = buildForOutputs(next, { ...parts, alarmMessages, scheduler: gate?.outputScheduler }, monitor);
+    return { flow, runActions };
   }
 
   /**
@@ -444,7 +460,7 @@ export class RunningRule {
    */
   async #switchTo(
     next: CompiledRule,
-    runActions: RunActions,
+    actions: Actions,
     joins: RuleJoins | undefined,
     cluster: RuleCluster | undefined,
   ): Promise<void> {
@@ -467,7 +483,7 @@ export class RunningRule {
       joins,
       tenancy.kind === 'operator' ? tenancy.queue.use(next) : undefined,
     );
-    this.#version = { rule: next, evaluate, runActions, joins, removed: new RemovedDevices(next) };
+    this.#version = { rule: next, evaluate, ...actions, joins, removed: new RemovedDevices(next) };
     this.#stateless.switchTo(this.#version);
     this.#switchAttributes(old.rule, next);
     monitor.forgetFailures();

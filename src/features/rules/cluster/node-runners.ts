@@ -5,6 +5,7 @@
  */
 import { beginOutsideCalls, outsideCalls } from '../../../cluster/rpc/call-scope.ts';
 import type { RuleExtensions } from '../api.ts';
+import { DeadLetterStream } from '../failures/dead-letter-store.ts';
 import type { CompiledRule } from '../rule-reader.ts';
 import { RuleRunner } from '../rule-runner.ts';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.ts';
@@ -78,6 +79,7 @@ export const nodeRunners = perNode('runners of rules', (node): NodeRunners => {
     ...createLocalHost(node.parts),
     cluster: () => (joining ??= joinRuleCluster(node, runners)),
     runningRules: runningRulesOf(node),
+    deadLettersOf: (rule) => new DeadLetterStream(node, rule),
     openMap: (name) => node.api(shared).map(name).local(),
   };
   return { runners, host };

@@ -3,8 +3,8 @@ import { declareCounter, declareGauge } from '../../../io/metrics/declared-metri
 export const ruleMetrics = {
   /**
    * `in`, `matched`, `filtered`, `throttled`, `held`, `unknown`, `late`, `failed`, `fired`, `published`, `unheard`,
-   * `commands`, `answered`, `retried`, `suppressed`, `actionsFailed`, `future`, `behind`, `truncated`, `forgotten`,
-   * `reset`, `paused`, `lost`.
+   * `commands`, `answered`, `retried`, `suppressed`, `actionsFailed`, `deadLettered`, `abandoned`, `future`, `behind`,
+   * `truncated`, `forgotten`, `reset`, `paused`, `lost`.
    */
   events: declareCounter<'rule' | 'event'>('scalebus_rule_events_total', 'Rule activity on this node, by event'),
   keys: declareGauge<'rule'>('scalebus_rule_keys', 'Keys that a rule remembers at this node'),

@@ -53,6 +53,18 @@ export interface RuleInfo extends RuleRow {
   readonly missing: readonly string[];
 }
 
+/** What a replay has done with the dead letters of a rule. */
+export interface RuleReplay {
+  /** Letters whose action is now complete. They are deleted. */
+  readonly replayed: number;
+  /** Letters whose action has failed again. They stay, with the new reason. */
+  readonly failed: number;
+  /** Letters that stay because they would send a command. */
+  readonly skipped: number;
+  /** Letters that the replay has not finished after three seconds. It continues with them in the background. */
+  readonly left: number;
+}
+
 /** The result of validating rule YAML: its errors, or else its rules. */
 export interface RuleCheck {
   readonly faults: readonly RuleFault[];

@@ -6,9 +6,11 @@
  * `here: true`, and combines their responses. With `here`, a node responds only for itself.
  */
 import { Observable } from 'rxjs/internal/Observable';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
 import { withOverflow } from '../../../cluster/rpc/sources.ts';
 import { findYamlLimits } from '../../../config/yaml-limits.ts';
 import { withYaml } from '../../../config/yaml.ts';
+import { must } from '../../../base/assert.ts';
 import { CancelSource, type CancelToken } from '../../../base/cancel.ts';
 import { after as later } from '../../../base/clock.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
@@ -26,6 +28,7 @@ import {
   type RuleCheck,
   type RuleInfo,
   type RulePage,
+  type RuleReplay,
   type RuleRow,
   type ServedRow,
   type DryRunRequest,
@@ -82,6 +85,11 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         rules.pause(name, paused);
         return { nodes: [node.name], missing: [] };
       },
+      replay: ({ name, commands = false, here = false }) => {
+        checkFlag('commands', commands);
+        // A replay can outlast its call, so it must not inherit the deadline.
+        return here ? outsideCalls(() => rules.replay(name, commands)) : replayInCluster(node, name, commands);
+      },
       tap: ({ name, summary = false, here = false }) => {
         checkFlag('summary', summary);
         return withOverflow(here ? rules.tap(name, summary) : tapAll(node, name, summary), 'drop-oldest', 4096);
@@ -112,6 +120,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
 });
 
 const responseMsMax = 3000;
+const replayMsMax = 8000;
 const dryRunMsMax = 8000;
 const dryRunEventsMax = 1000;
 const activityMax = 5000;
@@ -183,6 +192,13 @@ async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<
   );
   if (answers.length === 0) throw noResponseError(name, missing);
   return { nodes: answers.flatMap(({ nodes }) => nodes), missing };
+}
+
+/** Replays the dead letters of a rule on the first of its nodes, which refuses a second replay meanwhile. */
+export async function replayInCluster(node: HostNode, name: string, commands: boolean): Promise<RuleReplay> {
+  const { nodes } = await gatherInfo(node, { name });
+  const options = { node: must(nodes[0], 'a node of a rule'), timeoutMs: replayMsMax };
+  return node.rpc.client(ruleContract).replay({ name, commands, here: true }, options);
 }
 
 /** Adds one node's row of a rule to the sum over all nodes. */

@@ -19,7 +19,7 @@ import type { HostNode } from '../../../host/host-node.ts';
 import { toLoggable } from '../../../io/nodejs/json-logger.ts';
 import { productsOf } from '../../devices/api/node-products.ts';
 import { actionServicesOf } from './action-services.ts';
-import type { RuleInfo, RuleRow, ServedRow } from './rule-results.ts';
+import type { RuleInfo, RuleReplay, RuleRow, ServedRow } from './rule-results.ts';
 import { hideSecrets } from '../../../state/resources/api/hide-secrets.ts';
 import { ruleFields } from '../options.ts';
 import { keepFirstParts, valueToText } from './value-text.ts';
@@ -130,6 +130,10 @@ export class ServedRules {
         this.#node.bus.respond(pauseTopic(name), () => true, { group }),
       );
     }
+  }
+
+  replay(name: string, sendsCommands: boolean): Promise<RuleReplay> {
+    return this.#find(name).runner.replay(name, sendsCommands);
   }
 
   /** Streams the activity of a rule. Completes when the rule stops on this node. */

@@ -2,7 +2,7 @@ import pc from 'picocolors';
 import { toJson } from '../../../base/plain-json.ts';
 import type { FlowBox, RuleActivity } from '../rule-view.ts';
 import { timeToText } from '../../../base/date-text.ts';
-import type { RuleInfo, RuleRow } from '../cluster/rule-results.ts';
+import type { RuleInfo, RuleReplay, RuleRow } from '../cluster/rule-results.ts';
 import { valueToText } from '../cluster/value-text.ts';
 import type { RuleKeyInfo } from '../api/rule-state.ts';
 import { escapeControls } from '../../../base/log-text.ts';
@@ -40,6 +40,16 @@ export function infoToLines(info: RuleInfo): string[] {
     `file ${info.file}`,
     ...[...stages, ...actions].flatMap((box) => boxToLines(box)),
     ...listToLines('onFailure', onFailure),
+  ];
+}
+
+/** Formats the result of `rule replay`. */
+export function replayToLines({ replayed, failed, skipped, left }: RuleReplay): string[] {
+  return [
+    `dead letters replayed: ${replayed}`,
+    ...(failed > 0 ? [`failed again: ${failed}`] : []),
+    ...(skipped > 0 ? [`skipped, because they send a command: ${skipped}; replay them with --commands`] : []),
+    ...(left > 0 ? [`still being replayed: ${left}`] : []),
   ];
 }
 

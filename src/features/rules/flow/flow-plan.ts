@@ -24,6 +24,11 @@ export interface StepPlan {
   /** Position of the step in the rule, such as `steps.2.parallel.1`. */
   readonly path: string;
   readonly work: StepWork;
+  /**
+   * The path and a hash of the settings of the step's action. A step that an edit of the rule has changed or moved has
+   * another mark.
+   */
+  readonly mark?: string | undefined;
   readonly name?: string | undefined;
   /**
    * The `if` expression. Like `items`, it returns a promise if its evaluation is so long that it yields to the event
@@ -55,6 +60,11 @@ export type StepWork =
       readonly isCustom?: boolean;
       /** True for `command`, and for `to`, whose event can reach a rule with a command. */
       readonly causesCommand?: boolean;
+      readonly isCommand?: boolean;
+      /** True for `http` and `call`, whose receivers recognize a repeat by the id of the message. */
+      readonly sendsId?: boolean;
+      /** Set for a step that is retried although it has no `retry`. */
+      readonly isRepeatable?: IsRepeatable | undefined;
     }
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
 
@@ -67,6 +77,9 @@ export type StepWork =
  * - `open`: the step waits for something else, such as an HTTP response. The acknowledgement does not wait for it.
  */
 export type StepWait = 'none' | 'kept' | 'open';
+
+/** True if another attempt after this error does no harm, and may succeed. */
+export type IsRepeatable = (error: ClusterError) => boolean;
 
 /** Instantiates a step for a running rule. */
 export type CreateNode = (context: RuleContext) => RuleNode;
@@ -87,7 +100,8 @@ export function mayHoldCommands({ actions }: FlowPlan, describesState: boolean):
   return steps.length > 0 && (describesState || !isConditional);
 }
 
-function listSteps(step: StepPlan): readonly StepPlan[] {
+/** Lists a step and all steps inside it. */
+export function listSteps(step: StepPlan): readonly StepPlan[] {
   const { work, otherwise = [], onFailure = [] } = step;
   return [step, ...[...('steps' in work ? work.steps : []), ...otherwise, ...onFailure].flatMap(listSteps)];
 }

@@ -10,14 +10,18 @@ import type { Retry } from '../../../base/time/backoff.ts';
 import type { Sliced } from '../../../base/time/slices.ts';
 import type { RuleStep, RuleSteps } from '../api.ts';
 import type { FileField } from '../fields/file-field.ts';
+import { findRepeatable } from '../failures/repeatable-failures.ts';
 import { describe } from '../fields/yaml-nodes.ts';
 import { escalationFields, retriesField, retryFields, stepFields, timesFields } from '../options.ts';
 import { builtInSteps } from '../steps/built-in-steps.ts';
+import { call } from '../steps/call.ts';
 import { command } from '../steps/command.ts';
 import { delay } from '../steps/delay.ts';
+import { http } from '../steps/http.ts';
+import { toHash } from '../steps/notify-steps.ts';
 import { selectedValue } from '../steps/step-parts.ts';
 import { to } from '../steps/to.ts';
-import { type FlowPlan, readStep, type StepPlan, type StepWait, type StepWork } from './flow-plan.ts';
+import { type FlowPlan, readStep, type StepPlan, type StepWork } from './flow-plan.ts';
 import { waitOfStep } from './flow-waits.ts';
 
 /** Finds a field of a rule or of a step. */
@@ -71,6 +75,7 @@ class FlowReader {
       actions.push({
         path,
         work: { kind: 'action', create: readStep(path, step, field), ...this.#classifyStep(step) },
+        mark: toMark(path, field),
         retry: this.#retry,
       });
     }
@@ -118,14 +123,17 @@ class FlowReader {
   }
 
   /** Returns how long a step of this type waits, and what kind of step it is. Also sets `#hasCustomStep`. */
-  #classifyStep(step: RuleStep): {
-    readonly wait: StepWait;
-    readonly isCustom: boolean;
-    readonly causesCommand: boolean;
-  } {
+  #classifyStep(step: RuleStep): Omit<Extract<StepWork, { create: unknown }>, 'kind' | 'create'> {
     const isOfProgram = !Object.values(builtInSteps).includes(step);
     this.#hasCustomStep ||= isOfProgram;
-    return { wait: waitOfStep(step), isCustom: isOfProgram, causesCommand: step === command || step === to };
+    return {
+      wait: waitOfStep(step),
+      isCustom: isOfProgram,
+      causesCommand: step === command || step === to,
+      isCommand: step === command,
+      sendsId: step === http || step === call,
+      isRepeatable: findRepeatable(step),
+    };
   }
 
   /** Parses a list of steps. In a `parallel` list, the steps cannot use each other's results. */
@@ -178,6 +186,7 @@ class FlowReader {
     return {
       path,
       work,
+      mark: 'steps' in work || work === selectOnlyWork ? undefined : toMark(path, find(presentActions[0] ?? '')),
       name: this.#readName(find('name')),
       condition,
       otherwise,
@@ -236,6 +245,10 @@ const selectOnlyWork: StepWork = {
     handle: (message, output) => output({ ...message, value: selectedValue(context, message) }),
   }),
 };
+
+function toMark(path: string, field: FileField | undefined): string {
+  return `${path} ${toHash(String(field?.node))}`;
+}
 
 /** Reads `retry`, which has three forms: a number of retries, `{ times, wait }`, or `{ attempts, backoffMs, ... }`. */
 function readRetry(field: FileField | undefined): Retry | undefined {

@@ -4,6 +4,8 @@ import { type Retry, retryDelayMs } from '../../../base/time/backoff.ts';
 import { findMissingField } from '../../../expression/missing-fields.ts';
 import type { StepReport } from '../api/rule-services.ts';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from '../api.ts';
+import { ActionRun, withItemIndex } from '../failures/action-run.ts';
+import { RunningFlow } from '../failures/running-flow.ts';
 import { type OutputPart, partOf } from '../outdated-messages.ts';
 import { createRuleCounters } from '../rule-counters.ts';
 import { AlarmMessages, findDelay } from '../steps/alarm-messages.ts';
@@ -20,10 +22,20 @@ export type OnFailure = (error: ClusterError, message: RuleMessage) => void;
 
 /** Compiles the plan of a rule's actions into a function that runs them for one message. */
 export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure): RunActions {
-  const notifySteps = new Map<string, Run>();
+  const notifySteps: NotifyRuns = new Map();
+  const flow = RunningFlow.of(context);
+  flow?.prepare(plan);
   const builder = new FlowBuilder(context, fail, notifySteps);
   const onFailure = builder.list(plan.onFailure);
-  const actions = plan.actions.map((step) => withFailurePath(builder.step(step), onFailure));
+  const toAction = (step: StepPlan, run: Run): Run => {
+    const withPath = withFailurePath(run, onFailure);
+    const tracked = flow?.addAction(step, withPath);
+    return tracked === undefined ? withPath : (message) => tracked(message)?.then(proceed) ?? 'next';
+  };
+  // A top-level `notify` step is also an action, which is added last and replaces it as the target of replays.
+  const runs = plan.actions.map((step) => [step, builder.step(step)] as const);
+  const delayedSteps = new Map(Array.from(notifySteps, ([path, step]) => [path, toAction(step.plan, step.run)]));
+  const actions = runs.map(([step, run]) => toAction(step, run));
   const isOfCommands = plan.actions.map(canCauseCommand);
   const parts: Readonly<Record<OutputPart, Run>> = {
     all: inParallel(actions),
@@ -39,8 +51,8 @@ export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure)
     const delay = findDelay(message);
     if (delay === undefined) return undefined;
     const path = delay.marks === undefined ? delay.step : NotifySteps.of(context)?.find(delay.marks)?.path;
-    const step = notifySteps.get(path ?? '');
-    if (step !== undefined) return withFailurePath(step, onFailure)({ ...message, id: delay.id });
+    const step = delayedSteps.get(path ?? '');
+    if (step !== undefined) return step({ ...message, id: delay.id });
     fail(
       new ClusterError('not-found', `a message is given up, because the rule no longer has its step ${delay.step}`),
       message,
@@ -71,6 +83,9 @@ interface Failure {
 /** Runs a step or a list of steps. Never throws or rejects. */
 type Run = (message: RuleMessage) => StepOutcome | Promise<StepOutcome>;
 
+/** The `notify` steps by path, without their `if` conditions. Delayed messages resume there. */
+type NotifyRuns = Map<string, { readonly plan: StepPlan; readonly run: Run }>;
+
 const itemsMax = 10_000;
 
 /**
@@ -89,10 +104,11 @@ const itemsMax = 10_000;
 class FlowBuilder {
   readonly #context: RuleContext;
   readonly #fail: OnFailure;
-  /** The `notify` steps by path, without their `if` conditions. Delayed messages resume there. */
-  readonly #notifySteps: Map<string, Run>;
+  readonly #flow: RunningFlow | undefined;
+  readonly #notifySteps: NotifyRuns;
 
-  constructor(context: RuleContext, fail: OnFailure, notifySteps: Map<string, Run>) {
+  constructor(context: RuleContext, fail: OnFailure, notifySteps: NotifyRuns) {
+    this.#flow = RunningFlow.of(context);
     this.#notifySteps = notifySteps;
     this.#context = context;
     this.#fail = fail;
@@ -124,15 +140,15 @@ class FlowBuilder {
     // The event has already been counted, so a filter between steps gets throwaway counters.
     if (work.kind === 'filter') return this.#toRun(plan, work.create({ ...context, counters: createRuleCounters() }));
     const node = withSpans(work.create(context), context, plan.name ?? path);
-    const run = this.#toRun(plan, retry === undefined ? node : this.#withRetries(plan, node, retry));
-    if (node.kind === 'notify') this.#notifySteps.set(path, withFailureHandling(run));
+    const run = this.#toRun(plan, this.#withRetries(plan, node, retry));
+    if (node.kind === 'notify') this.#notifySteps.set(path, { plan, run: withFailureHandling(run) });
     return run;
   }
 
   #toRun(plan: StepPlan, node: RuleNode): Run {
     const { services } = this.#context;
     const needsResult = plan.name !== undefined || plan.work.kind === 'filter';
-    return (message) => {
+    const run: Run = (message) => {
       try {
         if (needsResult || services?.onStep !== undefined) return this.#runForResult(plan, node, message);
         const running = node.handle(message, ignoreOutput);
@@ -141,6 +157,8 @@ class FlowBuilder {
         return this.#recordFailure(plan, message, error);
       }
     };
+    // Only a step inside a list can be complete while its action is not.
+    return this.#flow === undefined || !plan.path.includes('.') ? run : withProgress(plan, run);
   }
 
   #runForResult(plan: StepPlan, node: RuleNode, message: RuleMessage): StepOutcome | Promise<StepOutcome> {
@@ -169,7 +187,8 @@ class FlowBuilder {
     return Promise.resolve(running).then(finish, (error: unknown) => this.#recordFailure(plan, message, error));
   }
 
-  #withRetries(plan: StepPlan, node: RuleNode, retry: Retry): RuleNode {
+  #withRetries(plan: StepPlan, node: RuleNode, retry: Retry | undefined): RuleNode {
+    if (retry === undefined) return this.#flow?.withRetries(plan, node) ?? node;
     const context = this.#context;
     const handle: RuleNode['handle'] = async (original, output) => {
       const id = original.id ?? context.services?.createId();
@@ -232,14 +251,20 @@ class FlowBuilder {
     // count, because an alarm change must reach people.
     if (missing !== undefined && AlarmMessages.of(this.#context) === undefined) {
       this.#report(plan, { outcome: 'skipped', why: `${missing} is missing` });
-      this.#fail(cause, message);
+      this.#count(cause, message);
       return failure;
     }
     const isNested = plan.path.includes('.');
     this.#report(plan, { outcome: 'failed', why: cause.message });
     const text = isNested ? `${failure.step}: ${failure.message}` : failure.message;
-    this.#fail(isNested || missing !== undefined ? new ClusterError(cause.code, text, { cause }) : cause, message);
+    this.#count(isNested || missing !== undefined ? new ClusterError(cause.code, text, { cause }) : cause, message);
+    this.#flow?.failed(plan, message, cause);
     return failure;
+  }
+
+  #count(error: ClusterError, message: RuleMessage): void {
+    if (ActionRun.find(message)?.isReplay === true) this.#flow?.reportReplayFailure(error);
+    else this.#fail(error, message);
   }
 
   #report({ path }: StepPlan, what: Omit<StepReport, 'rule' | 'step'>): void {
@@ -273,6 +298,21 @@ function withValue<Value>(
     } catch (error) {
       return fail(message, error);
     }
+  };
+}
+
+/** Records that a step is complete, and skips it in the replay of a dead letter if it was complete before. */
+function withProgress(plan: StepPlan, run: Run): Run {
+  const record = (message: RuleMessage, outcome: StepOutcome): StepOutcome => {
+    if (outcome === 'next') ActionRun.find(message)?.complete(plan, message);
+    return outcome;
+  };
+  const recordLater = (message: RuleMessage, running: Promise<StepOutcome>): Promise<StepOutcome> =>
+    running.then((outcome) => record(message, outcome));
+  return (message) => {
+    if (ActionRun.find(message)?.skips(plan, message) === true) return 'next';
+    const outcome = run(message);
+    return outcome instanceof Promise ? recordLater(message, outcome) : record(message, outcome);
   };
 }
 
@@ -339,10 +379,7 @@ function splitMessage(message: RuleMessage, items: unknown): RuleMessage[] {
   if (items.length > itemsMax) {
     throw new ClusterError('too-large', `forEach takes ${itemsMax} items, not ${items.length}`);
   }
-  const { id } = message;
-  return items.map((item: unknown, index) =>
-    withVariables(id === undefined ? message : { ...message, id: `${id}/${index}` }, { item }),
-  );
+  return items.map((item: unknown, index) => withVariables(withItemIndex(message, index), { item }));
 }
 
 function withVariables(message: RuleMessage, more: Readonly<Record<string, unknown>>): RuleMessage {

@@ -4,6 +4,9 @@ import { ClusterError, withoutCode } from '../../../base/errors.ts';
 import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
 import { utf8Length } from '../../../base/text.ts';
 import type { Alarm } from '../api/rule-state.ts';
+import type { RuleMessage } from '../api.ts';
+import type { Notice } from '../failures/dead-letter.ts';
+import type { RunningFlow } from '../failures/running-flow.ts';
 import { dayMs } from '../machine/window-calendar.ts';
 import type { RuleMonitor } from '../rule-monitor.ts';
 import type { RuleRunnerDeps } from '../runner-options.ts';
@@ -11,7 +14,7 @@ import { isAlarm } from '../state/note-alarm.ts';
 import { AlarmMessages, toStepItemId } from '../steps/alarm-messages.ts';
 import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from '../steps/notify-steps.ts';
 import { readDeferred, readRetryAfterMs } from '../steps/retry-after.ts';
-import { isFinal } from '../steps/step-parts.ts';
+import { isFinal, markAsQueued } from '../steps/step-parts.ts';
 import { placeOf } from './machine/alarm-place.ts';
 import { type Batch, narrowTo, type QueuedMessage, sendBackoff, type SendResult } from './machine/message-queue.ts';
 import { StoredQueue, toQueuedAlarm } from './stored-queue.ts';
@@ -31,13 +34,15 @@ const retentionMs = { ofAlarm: dayMs, other: 3_600_000 };
  * webhook or a chat, and the rule's alarm changes go to the queue of each receiver.
  *
  * A `notify` step with its own address sends directly. If that fails, or its repeat limit (`every`) delays the message,
- * it goes to the rule's own queue, which later sends it through the same step.
+ * it goes to the rule's own queue, which later sends it through the same step. Unlike the retries of other steps, that
+ * queue joins messages, and replaces those about an alarm that has changed. What it gives up becomes a dead letter.
  */
 export class RuleMessages implements StepMessages {
   readonly #rule: string;
   readonly #tenant: string | undefined;
   readonly #deps: RuleRunnerDeps;
   readonly #monitor: RuleMonitor;
+  readonly #findFlow: () => RunningFlow | undefined;
   /** The `notify` steps of the running version. They resend the queued messages. */
   #notifySteps: NotifySteps | undefined;
   /** The rule's own queue. It exists only while the rule has a `notify` step. */
@@ -46,7 +51,8 @@ export class RuleMessages implements StepMessages {
   /** By step and key: resolves with false if the step has announced the active alarm, and not its edge. */
   readonly #edgeChecks = new BoundedMap<string, Promise<boolean>>(edgeChecksMax);
 
-  constructor(rule: string, deps: RuleRunnerDeps, monitor: RuleMonitor) {
+  constructor(rule: string, deps: RuleRunnerDeps, monitor: RuleMonitor, findFlow: () => RunningFlow | undefined) {
+    this.#findFlow = findFlow;
     [this.#rule, this.#tenant, this.#deps, this.#monitor] = [rule, findTenant(rule), deps, monitor];
   }
 
@@ -64,7 +70,7 @@ export class RuleMessages implements StepMessages {
       codec: host.codec,
       concerns: host.health,
       isSuspended: () => host.queues?.isSuspended(this.#tenant) === true,
-      onMessagesDropped: (count) => this.#reportDropped(count, 'they could not be sent in time'),
+      onMessagesDropped: (messages, error) => this.#giveUp(messages, 'they could not be sent in time', error),
       send: (batch) => this.#resend(batch),
     });
   }
@@ -154,7 +160,10 @@ export class RuleMessages implements StepMessages {
     }
     if (this.#queue !== undefined) this.#monitor.markAsQueued(cause);
     // The alarm has changed in the meantime, so the message is obsolete.
-    if (AlarmMessages.of(stepMessage.context)?.isCurrent(stepMessage.event) === false) return;
+    if (AlarmMessages.of(stepMessage.context)?.isCurrent(stepMessage.event) === false) {
+      markAsQueued(cause);
+      return;
+    }
     // The mail addresses that the server has temporarily rejected. Only those are retried.
     const deferred = readDeferred(cause);
     await this.#queue
@@ -164,7 +173,18 @@ export class RuleMessages implements StepMessages {
         error,
         retryAfterMs: readRetryAfterMs(cause),
       })
-      .catch((addError: unknown) => this.#monitor.outputFailed(addError, stepMessage.event));
+      .then(
+        () => markAsQueued(cause),
+        (addError: unknown) => this.#monitor.outputFailed(addError, stepMessage.event),
+      );
+  }
+
+  /** Sends the message of a dead letter through its step. Rejects if it was not sent. */
+  async sendAgain(event: RuleMessage, { text, marks, limitKey, to }: Notice): Promise<void> {
+    const send = this.#notifySteps?.find(marks)?.send;
+    if (send === undefined) throw new ClusterError('not-found', 'the rule no longer has the step of the message');
+    if ((await send(event, text, limitKey, to)) > 0)
+      throw new ClusterError('overloaded', 'every holds the message back');
   }
 
   /**
@@ -191,6 +211,17 @@ export class RuleMessages implements StepMessages {
       });
   }
 
+  /** Turns the messages that the queue has dropped into dead letters. */
+  #giveUp(messages: readonly QueuedMessage[], why: string, error = why): void {
+    for (const { group, content, to } of messages) {
+      if (content?.event === undefined) continue;
+      const { event, text, marks = [], limitKey = '' } = content;
+      const [step = ''] = group.split(' ', 1);
+      this.#findFlow()?.keepNotice(step, event, { text, marks, limitKey, ...(to && { to }) }, error);
+    }
+    this.#reportDropped(messages.length, why);
+  }
+
   /**
    * Reports dropped messages. The status warning omits the reason, because its viewer may not have permission to read
    * rules. A tenant's rule raises no warning, because its mistakes must not fail the operator's `status --check`.
@@ -204,7 +235,7 @@ export class RuleMessages implements StepMessages {
       kind: 'lost',
       subject: `messages of rule ${this.#rule}`,
       message: `Messages were given up, so people were not told. Messages: ${this.#droppedCount}.`,
-      remedy: `Read the error with \`scalebus rule info ${this.#rule}\`, and correct the rule or its server.`,
+      remedy: `Read the error with \`scalebus rule info ${this.#rule}\`, correct the rule or its server, and run \`scalebus rule replay ${this.#rule}\`.`,
     });
   }
 
@@ -243,7 +274,7 @@ export class RuleMessages implements StepMessages {
     const { event, limitKey = '', marks = [] } = messages.at(-1)?.content ?? {};
     const text = messages.map(({ content }) => content?.text).join('\n');
     const refuse = (error: string): SendResult => {
-      this.#reportDropped(messages.length, error);
+      this.#giveUp(messages, error);
       return { kind: 'refused', error };
     };
     // `marks` are fingerprints that identify the step even if a new version of the rule has moved it.

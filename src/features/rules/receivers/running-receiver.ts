@@ -83,7 +83,7 @@ export class RunningReceiver {
       send: (batch, cancel) => this.#sendBatch(batch, cancel),
       // How many chat-sized batches of `notify` texts fit into one message of this receiver.
       findStepSharesMax: () => bytesMaxOf(this.settings.type) / chatBytesMax,
-      onMessagesDropped: (count) => logger.warn(droppedLogLine, { receiver: parts.name, count }),
+      onMessagesDropped: ({ length }) => logger.warn(droppedLogLine, { receiver: parts.name, count: length }),
       routing: {
         route: (alarm, isPresent, tracked) => this.#route(alarm, isPresent, tracked),
         edgeChanged: (edge) => this.#onEdgeChanged(edge),

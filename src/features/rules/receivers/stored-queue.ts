@@ -26,6 +26,7 @@ import {
   type Batch,
   keyOf,
   MessageQueue,
+  narrowTo,
   type QueuedMessage,
   type QueueSummary,
   type SendResult,
@@ -57,7 +58,7 @@ export interface StoredQueueDeps {
    * Called when messages were dropped. Either they had expired, or a mail server had temporarily rejected some of their
    * addresses and the queue had no room for the retry.
    */
-  onMessagesDropped(count: number): void;
+  onMessagesDropped(messages: readonly QueuedMessage[], error: string | undefined): void;
   /**
    * Returns the limit on the sum of `share` in a batch of `notify` messages. The `share` of such a message is its
    * length as a fraction of one chat message, so a receiver that takes longer texts, such as mail, has a limit above 1.
@@ -517,7 +518,7 @@ export class StoredQueue {
     // Expiry uses a conservative time, so that a clock that is ahead does not drop messages early.
     const wallMs = Math.floor(result.kind === 'sent' ? clock.wallMs() : cautiousMs(clock));
     const { expired, outdated } = machine.finish(batch, this.#limitDeferred(batch, result), clock.now(), wallMs);
-    if (expired > 0) this.#deps.onMessagesDropped(expired);
+    if (expired.length > 0) this.#deps.onMessagesDropped(expired, 'error' in result ? result.error : undefined);
     if (outdated > 0) logger.warn(droppedLogLine, { [kind]: name, count: outdated });
     const sendError = this.findSendError();
     if (!wasFailing && sendError !== undefined) {
@@ -537,7 +538,11 @@ export class StoredQueue {
   #limitDeferred({ messages }: Batch, result: SendResult): SendResult {
     if (result.kind !== 'sent' || result.deferred === undefined) return result;
     if ((this.#tenantUsage?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
-    this.#deps.onMessagesDropped(messages.length);
+    const { deferred, error } = result;
+    this.#deps.onMessagesDropped(
+      messages.map((message) => narrowTo(message, deferred)),
+      error,
+    );
     return { ...result, deferred: undefined };
   }
 

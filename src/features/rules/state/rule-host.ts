@@ -14,6 +14,7 @@ import type { Placement } from '../../../state/placement/api.ts';
 import type { LocalMap } from '../../shared/api.ts';
 import type { FindModel } from '../check/model-check.ts';
 import type { AttributesLease } from '../attributes/device-cache.ts';
+import type { DeadLetterStore } from '../failures/dead-letter.ts';
 import type { MuteTable } from '../mutes/mute-table.ts';
 import type { QueueHost } from '../receivers/stored-queue.ts';
 import type { TenantQuota } from '../quota/tenant-quota.ts';
@@ -68,6 +69,8 @@ export interface RuleHost {
    * this process.
    */
   readonly queues?: QueueHost;
+  /** Returns the dead-letter stream of a rule. If undefined, a failed action is neither retried by default nor kept. */
+  readonly deadLettersOf?: (rule: string) => DeadLetterStore;
   /** Announces the rule to edge links, which find out whether their other side runs it too. */
   readonly runningRules?: Pick<RunningRules, 'announce'>;
   /** The health warnings of the node. If undefined, a rule that fails or runs out of capacity only logs that. */

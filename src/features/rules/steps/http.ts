@@ -110,11 +110,8 @@ export async function sendRequest(
     status < 400
       ? 'redirects are not followed, so give the final URL'
       : secrets.redact(toJson(response.body)).slice(0, 200);
-  throw new ClusterError(
-    code,
-    `the server answered ${method} with status ${status}: ${reason}`,
-    toRetryAfter(response, context.clock.wallMs()),
-  );
+  const details = { status, ...toRetryAfter(response, context.clock.wallMs()).details };
+  throw new ClusterError(code, `the server answered ${method} with status ${status}: ${reason}`, { details });
 }
 
 async function encodeBody(

@@ -2,13 +2,15 @@
  * The two steps of a rule that hand a message to a durable queue: `stream` and `bridge`. The *selected value* is the
  * result of the rule's `select`, or else the value of the event.
  */
+import { ClusterError } from '../../../base/errors.ts';
 import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.ts';
 import type { RuleOutput } from '../api/rule-services.ts';
+import { ActionRun } from '../failures/action-run.ts';
 import type { FileField } from '../fields/file-field.ts';
 import { OutputTracker } from '../output-tracker.ts';
 import type { StepTarget } from '../step-retries.ts';
 import { actionFields } from '../options.ts';
-import { createAction, servicesOf, toOutput } from './step-parts.ts';
+import { createAction, markAsQueued, servicesOf, toOutput } from './step-parts.ts';
 
 /** `stream`: appends the selected value to a stream and passes on its sequence number. */
 export const stream: RuleStep<Target> = {
@@ -55,11 +57,22 @@ function createQueueStep(
     const output = outputOf(message);
     const tracker = OutputTracker.find(message);
     if (tracker === undefined) return send(output, false);
-    return tracker.send(target, () => {
+    const first = tracker.send(target, () => {
       const attempt = attempts.get(message) ?? send(output, true);
       attempts.set(message, attempt);
       attempt.catch(() => attempts.delete(message));
       return attempt;
+    });
+    return first.catch((thrown: unknown) => {
+      const error = ClusterError.from(thrown, 'internal');
+      // A bridge times out only after it has queued the message.
+      if (tracker.isRetryable(target, error) || error.code === 'deadline-exceeded') markAsQueued(error);
+      else {
+        // The event must not be acknowledged before the action has become a dead letter.
+        const ended = ActionRun.find(message)?.whenEnded();
+        if (ended !== undefined) tracker.waitFor(ended.then(() => true));
+      }
+      throw error;
     });
   });
 }

@@ -6,7 +6,7 @@ import type { HttpResponse } from '../api/rule-services.ts';
 const retryAfterMaxMs = 3_600_000;
 
 /** Converts the `Retry-After` header, in seconds or as a date, to the `details` of an error. */
-export function toRetryAfter({ retryAfter = '' }: HttpResponse, wallMs: number): { readonly details?: unknown } {
+export function toRetryAfter({ retryAfter = '' }: HttpResponse, wallMs: number): { readonly details?: object } {
   const pauseMs = /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : (textToTime(retryAfter) ?? 0) - wallMs;
   return pauseMs > 0 ? { details: { retryAfterMs: Math.min(pauseMs, retryAfterMaxMs) } } : {};
 }

@@ -28,6 +28,17 @@ export function isFinal({ code }: ClusterError): boolean {
   return finalCodes.has(code);
 }
 
+const queuedErrors = new WeakSet<ClusterError>();
+
+/** Marks the error of a step whose output a queue has taken over, so that it needs no retry and no dead letter. */
+export function markAsQueued(error: ClusterError): void {
+  queuedErrors.add(error);
+}
+
+export function isQueued(error: ClusterError): boolean {
+  return queuedErrors.has(error);
+}
+
 /**
  * Returns a copy of the message with a flag that the rule's `retry` option will repeat the step if this attempt fails.
  */

@@ -112,9 +112,9 @@ export type SendResult =
   | { readonly kind: 'held'; readonly pauseMs: number }
   | { readonly kind: 'failed' | 'too-large' | 'refused'; readonly error: string; readonly retryAfterMs?: number };
 
-/** Numbers of messages that a failed attempt has dropped, because they were past `untilMs` or had `isOutdated`. */
+/** What a failed attempt has dropped: the messages past `untilMs`, and the number of those with `isOutdated`. */
 export interface Losses {
-  readonly expired: number;
+  readonly expired: readonly QueuedMessage[];
   readonly outdated: number;
 }
 
@@ -160,7 +160,7 @@ const sendingMax = 16;
 const endedRetentionMs = 600_000;
 /** Suffix of the `line` of a message that is retried for deferred addresses. */
 const deferredSuffix = ' deferred';
-const noLosses: Losses = { expired: 0, outdated: 0 };
+const noLosses: Losses = { expired: [], outdated: 0 };
 
 /**
  * The `line` of a finished record which says that an edge has sent an alarm change in place of this receiver. It is
@@ -371,14 +371,16 @@ export class MessageQueue {
    * backoff it could arrive later than the message that contradicts it.
    */
   #dropExpired({ waiting, failures, error }: Group, nowMs: number, wallMs: number): Losses {
-    const losses = { ...noLosses };
+    const expired: QueuedMessage[] = [];
+    let outdated = 0;
     for (const message of waiting.values()) {
       const isOutdated = message.isOutdated === true;
       if (!isOutdated && (message.untilMs ?? Infinity) > wallMs) continue;
       this.#replace(message, { ...message, outcome: { state: 'failed', failures, error } }, nowMs, 0);
-      losses[isOutdated ? 'outdated' : 'expired'] += 1;
+      if (isOutdated) outdated += 1;
+      else expired.push(message);
     }
-    return losses;
+    return { expired, outdated };
   }
 
   /**

@@ -75,7 +75,7 @@ describe('a message queue', () => {
       last.messages.map(({ to }) => to),
       [['b']],
     );
-    assert.equal(queue.finish(last, { kind: 'failed', error: '450' }, 10_000, 86_400_000).expired, 1);
+    assert.equal(queue.finish(last, { kind: 'failed', error: '450' }, 10_000, 86_400_000).expired.length, 1);
   });
 
   for (const [result, times] of [
@@ -102,7 +102,7 @@ describe('a message queue', () => {
   it('drops an old message only when an attempt fails', () => {
     const { queue, take } = start(messageOf(1, true, { untilMs: 100 }));
     const failAt = (nowMs: number, wallMs: number): number =>
-      queue.finish(take(nowMs)[0] ?? assert.fail(), { kind: 'failed', error: 'away' }, nowMs, wallMs).expired;
+      queue.finish(take(nowMs)[0] ?? assert.fail(), { kind: 'failed', error: 'away' }, nowMs, wallMs).expired.length;
     assert.deepEqual([failAt(0, 99), failAt(5000, 100), take(200_000)], [0, 1, []]);
     assert.deepEqual(queue.findDeliveries({ rule: 'r', key: 'k', id: 'i' }), [
       { state: 'failed', change: 'raised', failures: 2, error: 'away' },
