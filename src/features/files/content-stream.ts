@@ -37,7 +37,7 @@ export class ContentStream {
   }
 
   /** Creates the stream unless it exists. */
-  async create(settings: Pick<StreamSettings, 'copies'>): Promise<void> {
+  async create(settings: Pick<StreamSettings, 'copies' | 'strict'>): Promise<void> {
     // `whenFull: 'refuse'` makes a full stream reject new records instead of deleting old ones.
     await this.#streams.defineIfAbsent(this.name, { ...settings, whenFull: 'refuse' });
   }

@@ -131,7 +131,7 @@ export class FileStore {
     const stream = this.#streamOf(upload.content);
     const create = async (): Promise<OpenUpload> => {
       // Use two replicas (`copies`), unless the nodes are configured with a default number.
-      await stream.create(streams.parts.defaultReplicationFactor?.() === undefined ? { copies: 2 } : {});
+      await stream.create(streams.parts.defaultReplicationFactor?.() === undefined ? { copies: 2, strict: false } : {});
       const { size: offset } = await stream.readEnd();
       await reserve.check(Math.max(0, (size ?? 0) - offset), stream);
       return { upload: upload.content, offset };

@@ -15,8 +15,8 @@ import {
   inherit,
   inheritReplicasOnly,
   isBelowDefault,
-  isInherited,
   partitionOf,
+  replicateLike,
   resolveReplication,
   withoutReplication,
 } from './replication-settings.ts';
@@ -327,7 +327,7 @@ export class LocalStreams implements StreamHost {
   }
 
   /**
-   * Raises a stream that this node leads to the replication factor of the node option, and makes it *strict*, so that
+   * Raises a stream that this node leads to the replication factor of the nodes, and makes it *strict*, so that
    * each append needs a follower. Resolves with false if nothing has changed.
    *
    * A large stream would then confirm nothing until a follower has copied its whole log. So it takes two calls: the
@@ -634,17 +634,15 @@ export class LocalStreams implements StreamHost {
   }
 
   /**
-   * Appends a record to a dead-letter stream. That stream is created on first use, with the replication factor of the
+   * Appends a record to a dead-letter stream. That stream is created on first use, and is replicated like the
    * stream that the record comes from.
    */
   readonly #appendDeadLetter: AppendDeadLetter = async (name, record, source) => {
     const host = this.#parts.findLeader(name);
-    // If the original stream (`source`) uses the node's default number of replicas, so does the dead-letter stream.
-    const replication = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
     if (host === undefined) {
       await this.create(
         name,
-        resolveReplication(replication, { defaultReplicas: this.#parts.defaultReplicationFactor?.() }),
+        resolveReplication(replicateLike(source), { defaultReplicas: this.#parts.defaultReplicationFactor?.() }),
       );
     }
     const [result] = await (host ?? this).append(name, [record]);

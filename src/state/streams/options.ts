@@ -78,15 +78,15 @@ export const streamFields = fields({
   sync: choice(['always', 'interval', 'never'], { defaultValue: 'always' }),
   /**
    * Number of replicas. A receipt means that they have the record, and one of them takes over when the leader is lost.
-   * With 3, appends continue while a lost replica is replaced. In a network partition, both sides may continue; their
-   * records are merged afterwards.
-   * @defaultValue the existing setting, otherwise the option `copies` of the nodes, else 1
+   * With 3, appends continue while a lost replica is replaced.
+   * @defaultValue the existing setting, otherwise that of the nodes: 3 with three voters
    */
   copies: choice([1, 2, 3]),
   /**
    * The stream never has two leaders that acknowledge appends, and a record never changes its sequence. It has two
-   * replicas or more and `sync: 'always'`. Its replicas change only where the registry has a majority.
-   * @defaultValue the existing setting, otherwise true if `copies` comes from the nodes
+   * replicas or more and `sync: 'always'`. Its replicas change only where the registry has a majority. With `false`, one disk
+   * can acknowledge, and both sides of a network partition may continue; their records are merged afterwards.
+   * @defaultValue the existing setting, otherwise true with several replicas, unless `copies` comes with a weaker `sync`
    */
   strict: boolean(),
   /**

@@ -1,6 +1,6 @@
 /**
  * Resolves the replication settings of a stream from three sources: the definition that a program gives, the existing
- * stream, and the node option `copies`.
+ * stream, and the number of replicas of the nodes (their option `copies`, or what follows from the voters).
  *
  * There are two settings. `copies` is the number of replicas, including the leader. `strict` means that the stream
  * never has two leaders, and acknowledges an append only when a follower has it too.
@@ -13,7 +13,7 @@ import type { StreamDefinition } from './api.ts';
 
 /** A stream definition with the internal fields that nodes store. */
 export interface StoredDefinition extends StreamDefinition {
-  /** Set if `copies` and `strict` come from the node option, and are raised with it. */
+  /** Set if `copies` and `strict` come from the nodes, and are raised with their number of replicas. */
   readonly inherited?: true;
   /** Set for a partition, in place of `partitions` and `keyLevels`. The other fields are those of the whole stream. */
   readonly partition?: StoredPartition;
@@ -38,7 +38,7 @@ export function partitionOf(definition: StoredDefinition): StoredPartition | und
   return definition.partition;
 }
 
-/** A node with a data directory. `copies` is its node option. */
+/** A node with a data directory. `copies` is its number of replicas. */
 interface StoringNode {
   readonly copies: ReplicationOption | undefined;
 }
@@ -47,11 +47,11 @@ interface StoringNode {
 interface Defaults {
   /** The definition of the existing stream, if any. */
   readonly existing?: StoredDefinition | undefined;
-  /** The default replication factor, from the node option `copies`. */
+  /** The replication factor of the nodes. `undefined` if they keep one replica. */
   readonly defaultReplicas: ReplicationFactor | undefined;
 }
 
-/** Returns true if `copies` and `strict` come from the node option. */
+/** Returns true if `copies` and `strict` come from the nodes. */
 export function isInherited(definition: StoredDefinition): boolean {
   return definition.inherited === true;
 }
@@ -71,22 +71,27 @@ export function resolveReplication(
   return defaultReplicas === undefined ? base : inherit(base, defaultReplicas);
 }
 
-/** Completes a definition that gives only one of `copies` and `strict`. A strict stream has at least two replicas. */
+/**
+ * Completes a definition that gives only one of `copies` and `strict`. A stream that is given followers becomes strict,
+ * unless its `sync` rules that out. A strict stream has at least two replicas.
+ */
 function completeExplicit(
   requested: StreamDefinition,
   existing: StreamDefinition,
   defaultReplicas: ReplicationFactor | undefined,
 ): StreamDefinition {
-  const strict = requested.strict ?? (existing.strict === true && requested.copies !== 1);
+  const hasOwnFollowers = (existing.copies ?? 1) > 1 && !isInherited(existing);
+  const isStrictByDefault = existing.strict === true || (!hasOwnFollowers && requested.sync === undefined);
+  const strict = requested.strict ?? (isStrictByDefault && requested.copies !== 1);
   const copies = requested.copies ?? largestReplicaCount(existing.copies, defaultReplicas, strict ? 2 : 1);
   if (strict) return { copies, strict };
-  // Storing `copies: 1` explicitly prevents the node option from adding replicas.
+  // Storing `copies: 1` explicitly prevents the nodes from adding replicas.
   return copies > 1 || defaultReplicas !== undefined || existing.copies === 1 ? { copies } : {};
 }
 
 /**
  * Throws if a definition asks for `strict` together with a `sync` other than `always`. A validated definition omits
- * `sync: 'always'`, so any value here is a weaker one. A stream that only inherits `strict` from the node option may
+ * `sync: 'always'`, so any value here is a weaker one. A stream that only inherits `strict` from the nodes may
  * keep its weaker value, because `syncOf` overrides it.
  */
 function checkSync(definition: StoredDefinition): StoredDefinition {
@@ -99,7 +104,7 @@ function largestReplicaCount(...values: readonly (1 | ReplicationFactor | undefi
   return ([3, 2] as const).find((one) => values.includes(one)) ?? 1;
 }
 
-/** Returns the definition as a strict stream with the replication factor of the node option. */
+/** Returns the definition as a strict stream with the replication factor of the nodes. */
 export function inherit(definition: StreamDefinition, copies: ReplicationFactor): StoredDefinition {
   return { ...withoutReplication(definition), copies, strict: true, inherited: true };
 }
@@ -117,7 +122,7 @@ export function awaitsStrict(definition: StoredDefinition): boolean {
   return isInherited(definition) && definition.strict !== true;
 }
 
-/** Returns true if a stream has no explicit replication settings, and weaker ones than the node option gives. */
+/** Returns true if a stream has no explicit replication settings, and weaker ones than the nodes give. */
 export function isBelowDefault(definition: StoredDefinition, defaultReplicas: ReplicationFactor): boolean {
   if (awaitsStrict(definition)) return true;
   return definition.copies === undefined || (isInherited(definition) && definition.copies < defaultReplicas);
@@ -126,6 +131,15 @@ export function isBelowDefault(definition: StoredDefinition, defaultReplicas: Re
 /** Returns true if both definitions have the same `copies` and `strict`. */
 export function hasSameReplication(left: StreamDefinition, right: StreamDefinition): boolean {
   return (left.copies ?? 1) === (right.copies ?? 1) && (left.strict === true) === (right.strict === true);
+}
+
+/**
+ * Returns the `copies` and `strict` with which a new stream is replicated like an existing one. A stored definition
+ * omits `strict: false`, which a new one must spell out.
+ */
+export function replicateLike(existing: StoredDefinition): StreamDefinition {
+  const { copies, strict = false } = existing;
+  return copies === undefined || isInherited(existing) ? {} : { copies, strict };
 }
 
 /** The definition without `copies` and `strict`. */

@@ -7,7 +7,7 @@ import { listPartitions, type Partition, partitionName } from '../../../base/par
 import type { StreamDefinition } from '../api.ts';
 import { isDiskError } from '../replication/disk-monitor.ts';
 import { checkGroupName, checkPartitioned, checkSamePartitioning } from '../definition.ts';
-import { type StoredDefinition, partitionOf } from '../replication-settings.ts';
+import { type StoredDefinition, partitionOf, replicateLike } from '../replication-settings.ts';
 import type { LocalStreams } from '../local-streams.ts';
 import type { LocalStreamsParts } from '../stream-context.ts';
 import type { PlacedPartition } from '../stream-directory.ts';
@@ -154,7 +154,8 @@ export class PartitionedStreams {
   async createMissing(group: string): Promise<void> {
     const [first] = this.find(group);
     if (first === undefined) return;
-    const missing = this.split(group, first.place.definition).filter(([name]) => !this.#parts.directory.find(name));
+    const { definition } = first.place;
+    const missing = this.split(group, { ...definition, ...replicateLike(definition) }).filter(([name]) => !this.#parts.directory.find(name));
     await awaitAllOrThrow(missing.map((partition) => this.#ordinaryStreams.create(...partition)));
   }
 
