@@ -19,6 +19,24 @@ export const tagsFor040 = {
 /** Added to the request with which a member joins a consumer on another node. */
 export const consumerJoinFor040 = { takesTurns: true } as const;
 
+/**
+ * True for a node of 0.4.0 with a data directory but without the option `copies`. It neither lists its streams as sinks,
+ * which `ForeignSinks` does for it, nor holds replicas of scheduled events.
+ */
+export function lacksSinksIn040(node: { readonly copies: number | undefined }): boolean {
+  return node.copies === undefined;
+}
+
+/** True if a leader of 0.4.0 can have deleted records of a stream with these limits only because its disk was full. */
+export function isTrimmedOnlyIn040(retention: Partial<Record<'ageMs' | 'bytes' | 'events', unknown>> = {}): boolean {
+  return (retention.ageMs ?? retention.bytes ?? retention.events) === undefined;
+}
+
+/** A node of 0.4.0 without `copies` calls `whenKnown` of the stream service after it has removed a declared stream. */
+export function streamMethodsFor040<Handler>(whenKnown: Handler): { readonly whenKnown: Handler } {
+  return { whenKnown };
+}
+
 /** A settled replica-only node of 0.4.0 publishes the phase `new` in its role row, together with this flag. */
 export const settledRoleFlagOf040 = 8;
 

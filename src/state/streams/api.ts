@@ -22,8 +22,8 @@ export interface Streams {
   /**
    * Defines a stream, or joins the existing one with this name. Resolves when its leader is known. An existing stream
    * adopts the settings that make it retain more, such as a longer retention or more topics or replicas. It keeps its
-   * other values, with a warning: only `update` changes those. A strict stream waits up to five minutes for voters of
-   * the registry that have not started yet.
+   * other values, with a warning: only `update` changes those. A new stream waits up to five minutes for voters of
+   * the registry, and for a node with a data directory, that have not started yet.
    *
    * Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the
    * leader is needed and is down; with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap

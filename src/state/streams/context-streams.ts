@@ -1,9 +1,8 @@
 import { ClusterError } from '../../base/errors.ts';
 import { withoutMeta } from '../../cluster/rpc/context-meta.ts';
 import type { FeatureHost } from '../../host/feature.ts';
-import { replicationFactorOf } from '../../host/replication-factor.ts';
 import type { EventStream, Streams } from './api.ts';
-import { defineAtStart } from './define-at-start.ts';
+import { streams as streamsFeature } from './feature.ts';
 
 /**
  * Wraps `Streams` for use by programs, so that the context of the current call or event travels with what they append
@@ -30,9 +29,7 @@ export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
           const text = 'streams.define takes no third argument: to lower a setting, call streams.update';
           throw new ClusterError('invalid-options', text);
         }
-        const define = (): Promise<EventStream> => streams.define(name, definition);
-        const needsRegistry = replicationFactorOf(host) !== undefined || definition?.strict === true;
-        return toView(await (needsRegistry ? defineAtStart(host, name, define) : define()));
+        return toView(await (await host.use(streamsFeature)).defineAtStart(name, definition));
       },
       update: async (...input) => toView(await streams.update(...input)),
       open: async (...input) => toView(await streams.open(...input)),

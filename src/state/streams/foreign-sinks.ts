@@ -2,6 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { onGrid } from '../../base/time/grid.ts';
+import { lacksSinksIn040 } from '../../host/upgrade-from-0.4.ts';
 import type { Claim, Sinks } from '../sinks/api.ts';
 import { partitionOf } from './replication-settings.ts';
 import type { StreamDirectory, StreamPlace } from './stream-directory.ts';
@@ -12,9 +13,9 @@ const pollIntervalMs = 1000;
  * Registers streams as *sinks* on behalf of leaders that cannot do it themselves. A sink is listed in the registry, and
  * a device report on its topics is acknowledged only when the sink has it.
  *
- * A stream's leader normally registers (*claims*) it, but only if that node has replication (the option `copies`).
- * While an operator turns replication on node by node, the nodes that already have it would thus acknowledge reports
- * without waiting for the streams of the others. So they register those streams here.
+ * A stream's leader normally registers (*claims*) it, but one of 0.4.0 does so only with the option `copies`. During a
+ * rolling upgrade, the upgraded nodes would thus acknowledge reports without waiting for the streams of the others. So
+ * they register those streams here. Delete this file together with `lacksSinksIn040`.
  *
  * `directory` is this node's table of all streams, with the leader (`home`) of each.
  */
@@ -100,9 +101,9 @@ export class ForeignSinks {
       return;
     }
     const leader = this.#directory.dataNodes().find((node) => node.name === location?.home);
-    // Do not register the stream if its leader offers no data directory, or has replication and so registers it itself.
+    // Do not register the stream if its leader offers no data directory, or registers it itself.
     // `release` leaves an existing entry in the registry.
-    if (leader === undefined || leader.copies !== undefined) {
+    if (leader === undefined || !lacksSinksIn040(leader)) {
       claimed?.claim.release();
       this.#claims.delete(name);
       return;

@@ -186,7 +186,7 @@ export class HostedStream {
   async ready(): Promise<void> {
     // The recorder lists the stream in the registry as a receiver (*sink*) of reports. A stream without topics has no
     // recorder, and removes any entry that an earlier definition has left.
-    await (this.recorder?.ready() ?? this.#parts.sinks?.removeListed('stream', this.leader.name));
+    await (this.recorder?.ready() ?? this.#parts.sinks.removeListed('stream', this.leader.name));
   }
 
   /** Records a gap: the leader has been down since `sinceMs`, so events may be missing. */

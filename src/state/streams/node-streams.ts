@@ -5,7 +5,7 @@
  * definition, and whether that leader announces the stream now (`present`). Only the place of a replicated stream has a
  * `term`. A _strict_ stream elects its leader through the registry, which therefore lists its replicas.
  *
- * With replication, a stream that records topics also has a _sink entry_ in the registry, which makes the
+ * A stream that records topics also has a _sink entry_ in the registry, which makes the
  * acknowledgement of a device report wait until the stream has stored it.
  */
 import { findGivenMs } from '../../config/given-time.ts';
@@ -21,6 +21,7 @@ import { partitionName } from '../../base/partition.ts';
 import { findRendezvous } from '../../base/rendezvous.ts';
 import { retry } from '../../base/time/retry.ts';
 import { endsInTime, sleep, waitFor, waitUntil, within } from '../../base/time/waiting.ts';
+import { lacksSinksIn040 } from '../../host/upgrade-from-0.4.ts';
 import type { Codec } from '../../io/codec/api.ts';
 import type {
   EventStream,
@@ -68,10 +69,7 @@ export interface NodeStreamsParts
   /** The name of this node as an edge, a remote site that uploads to a central hub. `undefined` on other nodes. */
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
-  /**
-   * The durable publisher, which delivers device reports to streams and manages their sink entries. Set only with
-   * replication.
-   */
+  /** The durable publisher, which delivers device reports to streams and manages their sink entries. */
   readonly sinks?: Sinks | undefined;
   /** The streams that this node leads. `undefined` on a node without a data directory. */
   readonly local: LocalStreams | undefined;
@@ -85,7 +83,7 @@ export interface NodeStreamsParts
   readonly areReplicasLost?: (stream: string) => Promise<boolean>;
   /** Resolves with a node that the registry lists for a strict stream, and that is not declared lost. */
   readonly findListedNode?: (stream: string) => Promise<string | undefined>;
-  /** The replicated scheduler for `publishAt`. Set only with replication. */
+  /** The replicated scheduler for `publishAt`. Set only on a node that keeps several replicas. */
   readonly scheduler?: Pick<ReplicatedScheduler, 'schedule'> | undefined;
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
@@ -129,11 +127,6 @@ type StreamPresence =
  * later.
  */
 const announceWaitMs = 2000;
-/**
- * A stream that a YAML document (a *resource*) declares is created again when it is removed. `remove` waits this long
- * for that. The nodes that run the resource check for a missing stream once a second.
- */
-const recreateWaitMs = 4000;
 /** Timeout of one round of queries, to the nodes or the registry, about a stream that this node does not know. */
 const queryTimeoutMs = 2000;
 /**
@@ -485,15 +478,16 @@ export class NodeStreams implements Streams {
     const atMs = Number(at);
     if (!Number.isFinite(atMs)) throw optionError('at', 'give a Date or milliseconds since 1970', at);
     checkAppendOptions({ topic, headers });
-    const { local, scheduler, defaultReplicationFactor: usualCopies } = this.#parts;
+    const { local, scheduler, directory } = this.#parts;
     if (local === undefined) {
       throw new ClusterError(
         'unavailable',
         'this node has no data directory to keep the event in: give the option data',
       );
     }
-    // While replication is turned on node by node, there may be no second node for a replica.
-    const replicated = usualCopies?.() === undefined ? undefined : scheduler;
+    // The first node of a rolling upgrade has no second node for a replica.
+    const others = directory.dataNodes();
+    const replicated = others.length > 0 && others.every(lacksSinksIn040) ? undefined : scheduler;
     await (replicated ?? local.scheduler).schedule({ topic, value, headers }, atMs);
   }
 
@@ -507,30 +501,6 @@ export class NodeStreams implements Streams {
       this.#removing.delete(name);
     }
     await this.afterRemoval?.(name);
-    if (this.#parts.sinks === undefined) await this.#waitUntilRecreated(name);
-  }
-
-  /**
-   * If a resource declares the removed stream, waits until it has created the stream again. This is needed without
-   * replication, where device reports do not wait for a missing stream. When `remove` resolves, the new stream is thus
-   * recording, and misses no event that is published afterwards.
-   */
-  async #waitUntilRecreated(name: string): Promise<void> {
-    const { clock, directory, findHost, logger, owners } = this.#parts;
-    const isRecreated = (): boolean => {
-      const all = this.partitions.find(name);
-      return directory.find(name) !== undefined || all.length === all[0]?.partition.count;
-    };
-    if ((await owners?.hasResource(name)) !== true) return;
-    if (await waitUntil(clock, recreateWaitMs, isRecreated, (check) => directory.listen(check))) {
-      // Each node sends its events to the leader itself, so all must know the new stream.
-      const others = directory.dataNodes().map(async (node) => findHost(node.name)?.whenKnown?.());
-      const results = await Promise.allSettled([this.whenKnownToPeers(), ...others]);
-      if (results.every((one) => one.status === 'fulfilled' && one.value !== false)) return;
-    }
-    logger.warn('a removed stream may miss events, because its resource has not made it again on all nodes yet', {
-      stream: name,
-    });
   }
 
   /** Returns true if this node knows no such stream, and is not removing it. */
@@ -542,7 +512,7 @@ export class NodeStreams implements Streams {
     if (!(await this.#removeOrphan(name))) {
       await this.forgetRemoved(name);
       const listed = await this.#findListedNode(name);
-      // Nodes without replication may have removed the stream and left its sink entry, for which reports still wait.
+      // An earlier removal may have left the stream's sink entry, for which reports still wait.
       if (this.#parts.directory.find(name) === undefined) {
         await this.#parts.sinks?.removeListed('stream', name);
         if (listed !== undefined) throw createNotServedError(name, listed);
@@ -679,7 +649,7 @@ export class NodeStreams implements Streams {
     if (leader === undefined) {
       throw new ClusterError(
         'unavailable',
-        `stream ${name} is new, and this node has no data directory for it: give the option data (--data FOLDER), or define it first on a node that has one`,
+        `stream ${name} is new, and no running node has a data directory for it: give the option data (--data FOLDER), or start a node that has one`,
       );
     }
     await this.#checkSources(name, definition);
@@ -698,13 +668,13 @@ export class NodeStreams implements Streams {
   }
 
   /**
-   * Chooses the first leader of a new stream: this node if it has a data directory, and otherwise, with replication,
+   * Chooses the first leader of a new stream: this node if it has a data directory, and otherwise
    * another one by rendezvous hashing. Partitions are spread over all nodes.
    */
   #chooseLeader(name: string, definition: StreamDefinition): StreamHost | undefined {
-    const { self, local, directory, findHost, defaultReplicationFactor: usualCopies } = this.#parts;
+    const { self, local, directory, findHost } = this.#parts;
     const partition = partitionOf(definition);
-    if (partition === undefined && (local !== undefined || usualCopies?.() === undefined)) return local;
+    if (partition === undefined && local !== undefined) return local;
     const nodes = directory.dataNodes().flatMap((node) => (node.isLeaving ? [] : [node.name]));
     const linked = nodes.filter((node) => findHost(node) !== undefined);
     const leader =
@@ -774,7 +744,7 @@ export class NodeStreams implements Streams {
       // The listed node may have defined the stream a moment ago.
       return listed === undefined ? undefined : ((await this.#waitForReplicas(name)) ?? listed);
     } catch (error) {
-      // With replication, fail, because the stream may exist. Without it, carry on as if the registry listed nothing,
+      // With several replicas, fail, because the stream may exist. With one, carry on as if the registry listed nothing,
       // so that a program on the far side of a network partition can define the stream again.
       if (usualCopies?.() !== undefined && directory.find(name) === undefined) {
         throw createRegistrySilentError(name, error);

@@ -142,10 +142,6 @@ export class RemoteStreams implements StreamHost {
     return this.#mapMissingService(this.#client.remove({ stream }, { node: this.#node }));
   }
 
-  whenKnown(): Promise<boolean> {
-    return this.#client.whenKnown(undefined, { node: this.#node });
-  }
-
   /**
    * Converts the `not-found` of a missing service into `unavailable`, because a starting node has a link before it has
    * the service. Only a `not-found` from the handler itself (`ran`) means that the stream does not exist.

@@ -5,12 +5,11 @@ import { Alarm } from '../../base/time/alarm.ts';
 import { TimerQueue } from '../../base/time/timer-queue.ts';
 import { dueNowMs } from '../../base/time/cautious-time.ts';
 import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.ts';
-import type { Sinks } from '../sinks/api.ts';
 import {
   type ScheduledEvent,
   scheduledEventToBytes,
   timerDelayMaxMs,
-  readScheduledEvent,
+  publishScheduledEvent,
   scheduledMax,
   type SchedulerParts,
   sortKeys,
@@ -19,9 +18,11 @@ import {
 /** The placement role that stores scheduled events. It has one slot, so that they keep their order. */
 export const schedulerRole = '$later';
 
-export interface ReplicatedSchedulerParts extends Pick<SchedulerParts, 'self' | 'codec' | 'clock' | 'logger'> {
+export interface ReplicatedSchedulerParts extends Pick<
+  SchedulerParts,
+  'self' | 'sinks' | 'codec' | 'clock' | 'logger'
+> {
   readonly placement: Placement;
-  readonly sinks: Pick<Sinks, 'keepOutput'>;
   /** An id that is unique for each start of the node. */
   readonly instanceId: string;
 }
@@ -31,7 +32,7 @@ const scheduleTimeoutMs = 15_000;
 const retryMs = 100;
 
 /**
- * Implements `publishAt` with replication, so that a scheduled event survives the loss of a node.
+ * Implements `publishAt` with several replicas, so that a scheduled event survives the loss of a node.
  *
  * The events are stored in placement, the replicated key-value store for small state. A _role_ is one namespace of it,
  * and a _slot_ is a group of keys with one owner node. This role has only slot 0, whose owner publishes the events when
@@ -129,21 +130,11 @@ export class ReplicatedScheduler {
   }
 
   async #publish(role: PlacedRole, key: string): Promise<void> {
-    const { sinks, codec, logger } = this.#parts;
-    const { topic, encoded, headers } = readScheduledEvent(role.read(key) ?? emptyBytes);
-    try {
-      // Publish the event and wait for its sinks. The key serves as its id, so a stream stores a repeated event only
-      // once.
-      const outcome = await sinks.keepOutput(topic, codec.decode(encoded), { headers, id: key }).outcome;
-      // `retry` means that this node stops. The key stays, so that the next owner publishes the event.
-      if (outcome.kind === 'retry') return;
-      if (outcome.kind === 'refused') throw outcome.error;
-    } catch (error) {
-      logger.error('an event could not be published at its time', { topic, error });
-    }
+    // If this node stops, the key stays, so that the next owner publishes the event.
+    if (!(await publishScheduledEvent(role.read(key) ?? emptyBytes, key, this.#parts))) return;
     // Writing `undefined` deletes the key.
     await role.write(key, undefined).catch((error: unknown) => {
-      logger.debug('the next owner publishes an event once more', { key, error });
+      this.#parts.logger.debug('the next owner publishes an event once more', { key, error });
     });
   }
 }

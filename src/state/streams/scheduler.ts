@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.ts';
 import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -7,17 +7,19 @@ import { dueNowMs } from '../../base/time/cautious-time.ts';
 import { readRecordHead, writeRecordHead } from './machine/record-head.ts';
 import { RetryingTable } from './retrying-table.ts';
 import { storedOrUnknown } from './stored-or-unknown.ts';
-import type { BusApi } from '../../cluster/bus/api.ts';
 import type { Codec } from '../../io/codec/api.ts';
 import type { StateStore, StateTable } from '../../io/storage/state-store.ts';
+import type { Sinks } from '../sinks/api.ts';
 
 export interface SchedulerParts {
   readonly self: string;
   readonly store: StateStore;
-  readonly bus: BusApi;
+  readonly sinks: Pick<Sinks, 'keepOutput'>;
   readonly codec: Codec;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Returns a random id. */
+  readonly newId: () => string;
 }
 
 /** An event that is scheduled for a later time. */
@@ -33,21 +35,22 @@ export const scheduledMax = 100_000;
 export const timerDelayMaxMs = 60_000;
 
 /**
- * Implements `publishAt` without replication: publishes events at a later time, by the wall clock. The events are
+ * Implements `publishAt` with one replica: publishes events at a later time, by the wall clock. The events are
  * stored on this node, so they survive a restart. Those that became due while the node was down are published when it
- * is back. One timer serves all events.
+ * is back. One timer serves all events. An event is deleted only when its _sinks_ (the streams, rules and bridges that
+ * select its topic) have accepted it.
  */
 export class Scheduler {
   readonly #parts: SchedulerParts;
   readonly #table: StateTable;
-  /**
-   * A view of `#table` that retries failed deletions, so that an event is published on time even if the disk is full.
-   */
+  /** A view of `#table` that retries failed deletions, so that a full disk does not keep a published event for ever. */
   readonly #retryingTable: RetryingTable;
-  /** The keys of the table, by due time. A key consists of the due time and a counter. */
+  /** The keys of the table, by due time. A key consists of the due time, a counter and `#instanceId`. */
   readonly #keysByDueTime = new TimerQueue<string>();
   /** The highest counter in any key. */
   #lastNumber = 0;
+  /** Makes a key unique, although the counter begins again after a restart with an empty table. */
+  #instanceId: string | undefined;
   #isStopped = false;
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -66,10 +69,10 @@ export class Scheduler {
   /** Resolves when the event is stored. */
   async schedule(event: ScheduledEvent, atMs: number): Promise<void> {
     if (this.#isStopped) throw new ClusterError('stopped', `node ${this.#parts.self} is stopped`, { ran: false });
-    if (this.#keysByDueTime.size >= scheduledMax) {
+    if (this.#table.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time at this node`);
     }
-    const key = `${atMs} ${(this.#lastNumber += 1)}`;
+    const key = `${atMs} ${(this.#lastNumber += 1)} ${(this.#instanceId ??= this.#parts.newId().slice(0, 16))}`;
     this.#table.put(key, scheduledEventToBytes(event, this.#parts));
     this.#keysByDueTime.add(atMs, key);
     this.#setTimer();
@@ -95,7 +98,7 @@ export class Scheduler {
   #publishDue(): void {
     const nowMs = dueNowMs(this.#parts.clock);
     for (let key = this.#keysByDueTime.take(nowMs); key !== undefined; key = this.#keysByDueTime.take(nowMs)) {
-      this.#publish(key);
+      void this.#publish(key);
     }
     this.#setTimer();
   }
@@ -104,15 +107,31 @@ export class Scheduler {
    * Publishes an event, and then deletes it. A crash in between repeats the event after the restart; the other order
    * would lose it.
    */
-  #publish(key: string): void {
-    const { bus, codec, logger } = this.#parts;
-    const { topic, encoded, headers } = readScheduledEvent(this.#table.get(key) ?? new Uint8Array(0));
-    try {
-      bus.publish(topic, codec.decode(encoded), { headers });
-    } catch (error) {
-      logger.error('an event could not be published at its time', { topic, error });
-    }
-    this.#retryingTable.delete(key);
+  async #publish(key: string): Promise<void> {
+    // A key that 0.4.0 has stored has no `#instanceId`, so another node can have the same one.
+    const id = `${key} ${this.#parts.self}`;
+    const isDone = await publishScheduledEvent(this.#table.get(key) ?? emptyBytes, id, this.#parts);
+    if (isDone && !this.#isStopped) this.#retryingTable.delete(key);
+  }
+}
+
+/**
+ * Publishes a stored event and waits for its sinks, which accept an `id` only once. Resolves with false if this node
+ * stops first, so that the event must stay stored.
+ */
+export async function publishScheduledEvent(
+  bytes: Uint8Array,
+  id: string,
+  { sinks, codec, logger }: Pick<SchedulerParts, 'sinks' | 'codec' | 'logger'>,
+): Promise<boolean> {
+  const { topic, encoded, headers } = readScheduledEvent(bytes);
+  try {
+    const outcome = await sinks.keepOutput(topic, codec.decode(encoded), { headers, id }).outcome;
+    if (outcome.kind === 'refused') throw outcome.error;
+    return outcome.kind === 'kept';
+  } catch (error) {
+    logger.error('an event could not be published at its time', { topic, error });
+    return true;
   }
 }
 
@@ -133,9 +152,7 @@ export function scheduledEventToBytes(
 }
 
 /** Reads what `scheduledEventToBytes` wrote, and leaves the value encoded. */
-export function readScheduledEvent(
-  bytes: Uint8Array,
-): Omit<ScheduledEvent, 'value'> & { readonly encoded: Uint8Array } {
+function readScheduledEvent(bytes: Uint8Array): Omit<ScheduledEvent, 'value'> & { readonly encoded: Uint8Array } {
   const reader = new ByteReader(bytes);
   const topic = reader.text(4096);
   const headBytes = reader.block(65_536);

@@ -10,6 +10,7 @@ import type { FeatureHost } from '../../host/feature.ts';
 import { lagsOf } from '../../host/lags.ts';
 import { findStoringMembers } from '../../host/member-traits.ts';
 import { countNamedNodes } from '../../host/named-nodes.ts';
+import { streamMethodsFor040 } from '../../host/upgrade-from-0.4.ts';
 import type { LaneCodec } from '../../io/codec/api.ts';
 import { canGenerate } from '../../io/codec/generate.ts';
 import { LayoutDecoder } from '../../io/codec/layout-decoder.ts';
@@ -20,12 +21,13 @@ import { degradedNodesOf } from '../placement/api/degraded-nodes.ts';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.ts';
 import { placement } from '../placement/feature.ts';
 import { registry } from '../registry/feature.ts';
-import { durablePublisherOf } from '../sinks/api/durable-publisher-of.ts';
+import { durablePublisherOf, nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
 import { bytesToHex } from '../../io/storage/machine/log-id.ts';
 import { type StreamsExtension, streamsExtension } from './api/extension.ts';
 import { ReplicatedScheduler, schedulerRole } from './replicated-scheduler.ts';
 import { areReplicasLost, findListedNode } from './replication/strict-entry.ts';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import { defineAtStart } from './define-at-start.ts';
 import { measureFiles } from './explain-unavailable.ts';
 import { ForeignSinks } from './foreign-sinks.ts';
 import { findDefaultReplicationFactor } from './replication-settings.ts';
@@ -49,6 +51,8 @@ export type StreamsHostOptions = Parameters<typeof createMsgpackCodec>[0] & { re
 export interface RunningStreams {
   readonly streams: NodeStreams;
   readonly directory: Pick<StreamDirectory, 'names' | 'find' | 'dataNodes'>;
+  /** `Streams.define` for a program, which waits for nodes that start later. */
+  defineAtStart: NodeStreams['define'];
   stop(): Promise<void>;
 }
 
@@ -106,13 +110,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
-  const durablePublisher = durablePublisherOf(host);
-  // With replication, a device report is acknowledged only when the streams that record its topic have stored it. A
-  // leader with replication registers its streams for that itself. `ForeignSinks` registers those whose leaders still
-  // run without replication.
-  const foreignSinks =
-    durablePublisher &&
-    new ForeignSinks(directory, durablePublisher, environment, (name) => streams.forgetRemoved(name));
+  const sinks = durablePublisherOf(host);
+  const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
   const removeLagSource = local && lagsOf(host).add(() => findStreamLags(local, clock));
   const stop = async (): Promise<void> => {
     removeLagSource?.();
@@ -125,13 +124,13 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
       await streams.stop().finally(() => lastKnownLeaders?.stop());
     }
   };
-  return { streams, directory, stop };
+  return { streams, directory, defineAtStart: (...input) => defineAtStart(host, streams, ...input), stop };
 }
 
 function serveStreams(host: FeatureHost, streams: NodeStreams, local: LocalStreams): void {
   const handlers: ServiceHandlers<StreamMethods> = {
-    ...streamHandlers(local, durablePublisherOf(host)),
-    whenKnown: () => streams.whenKnownToPeers(),
+    ...streamHandlers(local, nodeSinksOf(host)),
+    ...streamMethodsFor040(() => streams.whenKnownToPeers()),
     measureFiles: (query) => measureFiles(host, query.streams),
   };
   host.clusterParts.rpc.register(streamContract, handlers, { id: 'node' });
@@ -145,15 +144,14 @@ function openLogs({ logs, state }: NonNullable<FeatureHost['storage']>, owners: 
 }
 
 /**
- * Starts the replicated scheduler for `publishAt`, or returns `undefined` without replication. The scheduler stores its
+ * Starts the replicated scheduler for `publishAt`, or returns `undefined` with one replica. The scheduler stores its
  * events through placement, which replicates records in namespaces called roles. A node joins the scheduler's role
  * (`schedulerRole`) only once the cluster has had a scheduled event.
  */
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<ReplicatedScheduler | undefined> {
   const { name: self, environment, storage, stopRequested } = host;
   const { clock, logger, secrets } = environment;
-  const sinks = durablePublisherOf(host);
-  if (sinks === undefined || storage === undefined || replicationFactorOf(host) === undefined) return undefined;
+  if (storage === undefined || replicationFactorOf(host) === undefined) return undefined;
   const instanceId = bytesToHex(secrets.randomBytes(8), 0, 8);
   const running = await host.use(placement);
   const scheduler = new ReplicatedScheduler({
@@ -162,7 +160,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Repl
     clock,
     logger,
     codec,
-    sinks,
+    sinks: nodeSinksOf(host),
     placement: running.placement,
   });
   const join = (): void => (stopRequested.cancelled ? undefined : scheduler.join());
@@ -240,7 +238,6 @@ function createStreams(
     concerns: healthOf(host),
     defaultReplicationFactor: defaultReplicas,
     owners,
-    sinks: durablePublisherOf(host),
   };
   const findLeader = (stream: string): StreamHost | undefined => {
     return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);
@@ -251,6 +248,7 @@ function createStreams(
       : new LocalStreams({
           ...shared,
           ...(protectUnsentRecords && { protectUnsentRecords }),
+          sinks: nodeSinksOf(host),
           findLeader,
           newId: () => bytesToHex(environment.secrets.randomBytes(16), 0, 16),
           metrics,
@@ -274,6 +272,7 @@ function createStreams(
     decoder,
     local,
     scheduler,
+    sinks: durablePublisherOf(host),
     contexts,
     metrics,
   });

@@ -66,11 +66,8 @@ export interface LocalStreamsParts {
   readonly concerns: NodeHealth;
   /** Returns the replication factor of a stream whose definition has none. */
   readonly defaultReplicationFactor?: () => ReplicationFactor | undefined;
-  /**
-   * The durable publisher, which holds back the acknowledgement of a device report until the streams have it. Set only
-   * with replication.
-   */
-  readonly sinks?: Sinks | undefined;
+  /** The durable publisher, which holds back the acknowledgement of a device report until the streams have it. */
+  readonly sinks: Pick<Sinks, 'claim' | 'keepOutput' | 'mayBeListed' | 'removeListed'>;
   /** Measures the heap. Without it, the number of streams has no limit. */
   readonly readHeap?: (() => HeapReading) | undefined;
   /** Returns true until the node has scanned all streams in its data directory. */

@@ -102,6 +102,7 @@ export const streamContract = defineService('scalebus.streams', {
     }),
     remove: call<{ readonly stream: string }>(),
     // Responds with true once every peer knows the streams that this node leads, or with false if one is slow.
+    // Only nodes of 0.4.0 call it; see `streamMethodsFor040`.
     whenKnown: call<void, boolean>({ idempotent: true }),
     // Any node responds, whether or not it leads the streams.
     measureFiles: call<{ readonly streams: readonly string[] }, StreamFiles>({ idempotent: true }),

@@ -33,7 +33,7 @@ export function isSpare(node: string, { copy, copies = [] }: FollowerNames): boo
 
 /** The announcement of a node that can hold replicas. */
 export interface DataOffer {
-  /** The node's replication option (`copies`). */
+  /** The node's number of replicas. See `lacksSinksIn040` for `undefined`. */
   readonly copies: ReplicationOption | undefined;
   /** True if the node is about to stop, and accepts no new replicas. */
   readonly isLeaving: boolean;

@@ -186,9 +186,4 @@ export interface StreamHost {
   /** Changes a definition, like `Streams.update`. With `onlyRaises`, no setting is lowered (see `raiseDefinition`). */
   update(stream: string, definition: StreamDefinition, onlyRaises?: boolean): Promise<void>;
   remove(stream: string): Promise<void>;
-  /**
-   * Resolves with true once every peer of that node knows the streams that it leads, or with false if one is slow. Only
-   * remote hosts have it.
-   */
-  whenKnown?(): Promise<boolean>;
 }

@@ -33,11 +33,8 @@ export interface RecorderParts {
   readonly concerns: NodeHealth;
   readonly counts: StreamCounts;
   readonly stopRequested?: CancelToken;
-  /**
-   * The durable publisher, which delays the acknowledgement of a device report until the stream has it. Set only with
-   * replication.
-   */
-  readonly sinks?: Sinks | undefined;
+  /** The durable publisher, which delays the acknowledgement of a device report until the stream has it. */
+  readonly sinks: Pick<Sinks, 'claim'>;
 }
 
 /** Delay before a gap record that could not be stored is retried, unless an event arrives first. */
@@ -60,7 +57,7 @@ function isInvalidEventError(error: unknown): error is ClusterError {
  * A loss sets `#missedSinceMs`. The gap record is written before the next event, by a retry timer, or when it can be
  * confirmed again, so it always precedes the events that follow the loss.
  *
- * With replication, the recorder also registers the stream as a _sink_: a destination that must have stored a device
+ * The recorder also registers the stream as a _sink_: a destination that must have stored a device
  * report before the report is acknowledged.
  */
 export class StreamRecorder {
@@ -71,7 +68,7 @@ export class StreamRecorder {
   readonly #ownSink: FeedSink;
   readonly #leader: StreamLeader;
   readonly #parts: RecorderParts;
-  readonly #sinkRegistration: Claim | undefined;
+  readonly #sinkRegistration: Claim;
   /** Start of a loss that no gap record covers yet. */
   #missedSinceMs: number | undefined;
   /** Start of the failed writes. It is cleared once a gap record that covers them is durable. */
@@ -116,7 +113,7 @@ export class StreamRecorder {
     };
     this.#ownSink = feedCallbacks;
     this.feed = early?.attach(feedCallbacks) ?? new RecorderFeed(parts.bus, partition ?? name, topics, feedCallbacks);
-    this.#sinkRegistration = parts.sinks?.claim({
+    this.#sinkRegistration = parts.sinks.claim({
       kind: 'stream',
       name,
       patterns: topics,
@@ -159,7 +156,12 @@ export class StreamRecorder {
   }
 
   async ready(): Promise<void> {
-    await Promise.all([this.feed.subscription.ready({ scope: 'cluster' }), this.#sinkRegistration?.known()]);
+    await Promise.all([this.feed.subscription.ready({ scope: 'cluster' }), this.whenListed()]);
+  }
+
+  /** Resolves when the registry lists the stream as a sink, or after a few seconds. */
+  whenListed(): Promise<void> {
+    return this.#sinkRegistration.known();
   }
 
   stop(): void {
@@ -168,7 +170,7 @@ export class StreamRecorder {
     // A handover to another node replaces the sink. That node records the later events, so they must not be buffered.
     if (this.successor === undefined || this.feed.sink !== this.#ownSink) this.feed.subscription.stop();
     else this.successor.pause(this.feed, () => (this.#missedSinceMs ?? this.failingSinceMs) !== undefined);
-    this.#sinkRegistration?.release();
+    this.#sinkRegistration.release();
     this.#clearWarning?.();
     this.#tryWriteGap();
   }
@@ -308,9 +310,9 @@ export class StreamRecorder {
     const sinceMs = this.#missedSinceMs;
     if (sinceMs === undefined) return;
     const missed = { sinceMs, untilMs: this.#parts.clock.wallMs() };
-    // If the stream is a replicated sink, no device report was acknowledged during the gap, so the devices resend
+    // If the stream is replicated, no device report was acknowledged during the gap, so the devices resend
     // theirs. These headers tell readers that the gap hides no acknowledged report.
-    const headers = this.#sinkRegistration !== undefined && this.#leader.replicated !== undefined ? heldGapHeaders : {};
+    const headers = this.#leader.replicated !== undefined ? heldGapHeaders : {};
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
     this.#leader.write({ topic: '', head, value: new Uint8Array(0) });
     this.#missedSinceMs = undefined;

@@ -11,7 +11,7 @@ import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './
 /** Returns the RPC handlers that serve this node's streams to other nodes. */
 export function streamHandlers(
   local: LocalStreams,
-  sinks?: Sinks,
+  sinks: Pick<Sinks, 'remove'>,
 ): Omit<ServiceHandlers<StreamMethods>, 'whenKnown' | 'measureFiles'> {
   return {
     append: async ({ stream, records, packed, beatOf, isBrief }) => {
@@ -37,8 +37,8 @@ export function streamHandlers(
     remove: async ({ stream }) => {
       await local.remove(stream);
       // Delete the registry entry that makes device reports wait for this stream. The caller does that too, but it may
-      // be gone by now, or run without replication.
-      void sinks?.remove('stream', stream);
+      // be gone by now, or have no data directory.
+      void sinks.remove('stream', stream);
     },
   };
 }

@@ -15,6 +15,8 @@ import { VersionMismatches } from '../../../src/cluster/bus/event-version.ts';
 import { NodeHealth } from '../../../src/host/node-health.ts';
 import { LocalStreams } from '../../../src/state/streams/local-streams.ts';
 import { NodeStreams } from '../../../src/state/streams/node-streams.ts';
+import type { BusApi } from '../../../src/cluster/bus/api.ts';
+import type { LocalStreamsParts } from '../../../src/state/streams/stream-context.ts';
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.ts';
 import { makeFolder, openRealFolder } from '../../io/storage/real-folder.ts';
 
@@ -31,6 +33,20 @@ const lonelyTable: SharedTable = {
     return () => undefined;
   },
 };
+
+/** The sinks of a node that receives no device reports. */
+function createUnlistedSinks(bus: BusApi): LocalStreamsParts['sinks'] {
+  const done = (): Promise<void> => Promise.resolve();
+  return {
+    claim: () => ({ known: done, withdraw: done, release: () => undefined, handOver: () => undefined }),
+    keepOutput: (topic, value, { id: _, ...options }) => {
+      bus.publish(topic, value, options);
+      return { reached: 1, outcome: Promise.resolve({ kind: 'kept', reached: 1, missing: 0 }) };
+    },
+    mayBeListed: () => false,
+    removeListed: done,
+  };
+}
 
 describe('a stream on a single node', () => {
   const disk = makeFolder();
@@ -60,6 +76,7 @@ describe('a stream on a single node', () => {
       store: folder.state,
       bus,
       directory,
+      sinks: createUnlistedSinks(bus),
     });
     streams = new NodeStreams({
       versionMismatches: new VersionMismatches(clock, silentLogger),

@@ -42,7 +42,9 @@ describe('appends to another node', () => {
       [stored, false, 2],
       [[refused, stored[1]], true, 2],
     ] as const) {
-      const handlers = streamHandlers({ append: async () => results } as unknown as LocalStreams);
+      const handlers = streamHandlers({ append: async () => results } as unknown as LocalStreams, {
+        remove: () => assert.fail(),
+      });
       const counts: number[] = [];
       const append: ServiceClient<StreamMethods>['append'] = async (request) => {
         const sent = (await handlers.append(request, undefined as never)) as readonly SentResult[];

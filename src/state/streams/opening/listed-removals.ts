@@ -1,5 +1,4 @@
 import { bytesToText, textToBytes } from '../../../base/text.ts';
-import type { Sinks } from '../../sinks/api.ts';
 import { RetryingTable } from '../retrying-table.ts';
 import type { LocalStreamsParts } from '../stream-context.ts';
 
@@ -9,7 +8,7 @@ import type { LocalStreamsParts } from '../stream-context.ts';
  * former leader can delete such an entry even after a crash.
  */
 export class ListedRemovals {
-  readonly #sinks: Sinks | undefined;
+  readonly #sinks: LocalStreamsParts['sinks'];
   /** The id of each stream's log, by stream name. */
   readonly #ids: RetryingTable;
 
@@ -24,7 +23,7 @@ export class ListedRemovals {
    */
   add(stream: string, id: string): void {
     const sinks = this.#sinks;
-    if (sinks?.mayBeListed('stream', stream) !== true) return;
+    if (!sinks.mayBeListed('stream', stream)) return;
     const unlisted = Array.from(this.#ids.entries(), ([name]) => name).filter(
       (name) => !sinks.mayBeListed('stream', name),
     );

@@ -155,7 +155,9 @@ export class PartitionedStreams {
     const [first] = this.find(group);
     if (first === undefined) return;
     const { definition } = first.place;
-    const missing = this.split(group, { ...definition, ...replicateLike(definition) }).filter(([name]) => !this.#parts.directory.find(name));
+    const missing = this.split(group, { ...definition, ...replicateLike(definition) }).filter(
+      ([name]) => !this.#parts.directory.find(name),
+    );
     await awaitAllOrThrow(missing.map((partition) => this.#ordinaryStreams.create(...partition)));
   }
 

@@ -4,7 +4,7 @@ import { readRecordHead } from '../machine/record-head.ts';
 
 /**
  * Headers that mark a gap record as _held_: acknowledgements were held back during the gap. A stream writes a gap
- * record for a period in which it could not record events. With replication, device reports are not acknowledged until
+ * record for a period in which it could not record events. Device reports are not acknowledged until
  * the stream has them, so the devices resend them, and no acknowledged event is missing. The history feature uses the
  * mark to distinguish such a gap from a loss.
  */

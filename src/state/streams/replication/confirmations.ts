@@ -70,7 +70,7 @@ export class Confirmations {
   expire(): void {
     const nowMs = this.#clock.now();
     for (const { reject } of this.#removeWaiters(({ untilMs }) => untilMs <= nowMs)) {
-      const message = `stream ${this.#stream} has no in-sync replica on a second node; the change may still be stored`;
+      const message = `stream ${this.#stream} has no in-sync replica on a second node; the change may still be stored. Start another node with a data directory, or give the stream strict: false`;
       reject(new ClusterError('deadline-exceeded', message));
     }
   }

@@ -2,6 +2,7 @@ import { invariant } from '../../../base/assert.ts';
 import { isFileStream } from '../../../cluster/access/system-names.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { bytesToText, textToBytes } from '../../../base/text.ts';
+import { isTrimmedOnlyIn040 } from '../../../host/upgrade-from-0.4.ts';
 import {
   type Candidate,
   type ConfirmedMark,
@@ -523,9 +524,8 @@ export class HeldStream {
    * has no retention limits, and the leader has not trimmed them (`released`).
    */
   #hasOlderRecordsToKeep(released: number): boolean {
-    const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
     const { first, next } = this.log;
-    return (ageMs ?? bytes ?? events) === undefined && Math.max(first, released) < next;
+    return isTrimmedOnlyIn040(this.#row.definition.retention) && Math.max(first, released) < next;
   }
 
   #closedError(): ClusterError {

@@ -10,9 +10,9 @@ import type { ReplicationParts } from './replication-context.ts';
 const pauseMs = 2000;
 
 /**
- * Raises the replica count of the streams that this node leads to the nodes' `copies` option, once every node with a
- * data directory has that option. Existing streams thus become replicated when an operator turns replication on node by
- * node. A stream whose definition has its own `copies` keeps it.
+ * Raises the replica count of the streams that this node leads to that of the nodes, once every node with a data
+ * directory keeps several replicas. Existing streams thus become replicated when a cluster gains voters, or is upgraded
+ * node by node. A stream whose definition has its own `copies` keeps it.
  */
 export class InheritedReplication {
   readonly #parts: ReplicationParts;

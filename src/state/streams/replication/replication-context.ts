@@ -31,7 +31,7 @@ export interface ReplicationParts extends Pick<
   /** The host in the address of a member. */
   readonly hostOf: (node: string) => string | undefined;
   readonly zoneOf: ZoneOf;
-  /** The `copies` option of this node. */
+  /** The number of replicas of this node. */
   readonly replicationOption: ReplicationOption | undefined;
   /** Reads the free space of this node's disk. Set only if the streams are stored in a data directory. */
   readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
