@@ -402,22 +402,3 @@ describe('a grace period @slow', () => {
     assert.deepEqual(keptDays, [9, 9, 1]);
   });
 });
-
-describe('the removal of a declared stream without replication @slow', () => {
-  for (const more of ['', ', partitions: 2']) {
-    it(`completes only when another node has recreated the stream${more}`, async () => {
-      const names = ['a', 'b', 'c'];
-      const { copies: _, ...options } = withReplication(names);
-      const site = await Site.open(names, options);
-      await site.apply(streamOf('age: 1d', `, nodes: [b]${more}`));
-      site.network.faults.setEdge('b', 'c', { delayMinMs: 100, delayMaxMs: 100 });
-      const publish = (): void => {
-        for (const name of names) site.node(name).bus.publish(`/in/${name}`, 1);
-      };
-      await site.settle(site.node('a').streams.remove('s').then(publish));
-      await site.pass(3000);
-      assert.equal(await site.countRecords(), 3);
-      for (const name of names) site.kill(name, 'reset');
-    });
-  }
-});

@@ -22,7 +22,8 @@ export class Plant extends SimCluster {
   }
 
   add(name: string, options: NodeOptions = {}): Promise<ClusterNode> {
-    return this.settle(this.start(name, { registry: this.registry, ...options }));
+    const replicas: NodeOptions = options.data === undefined ? {} : { copies: 1 };
+    return this.settle(this.start(name, { registry: this.registry, ...replicas, ...options }));
   }
 
   commit(...documents: readonly string[]): Promise<ResourceCommit> {

@@ -22,10 +22,10 @@ describe('the replicas of a stream', () => {
     const steps: readonly StreamSettings[] = [
       { copies: 3, strict: true },
       { copies: 2, strict: false },
-      { copies: 3 },
+      { copies: 3, strict: false },
       { copies: 2, strict: true },
       { copies: 1 },
-      { copies: 2 },
+      { copies: 2, strict: false },
     ];
     for (const [index, settings] of steps.entries()) {
       await nodes.cluster.settle(nodes.cluster.node('c').streams.update('jobs', settings));
@@ -80,6 +80,22 @@ describe('the replicas of a stream', () => {
     }
   });
 
+  it('make it strict, unless it has chosen otherwise', async () => {
+    await begin();
+    const define = async (name: string, ...steps: readonly StreamSettings[]): Promise<unknown> => {
+      const { streams } = nodes.cluster.node('a');
+      for (const settings of steps) await nodes.cluster.settle(streams.define(name, settings));
+      await nodes.cluster.pass(1000);
+      return (await nodes.use('a', (stream) => stream.info(), name)).definition.strict;
+    };
+    assert.equal(await define('new', { copies: 2 }), true);
+    assert.equal(await define('raised', {}, { copies: 3 }), true);
+    assert.equal(await define('unsynced', { copies: 2, sync: 'interval' }), undefined);
+    assert.equal(await define('chosen', { copies: 2, strict: false }, { copies: 3 }), undefined);
+    await define('split', { copies: 2, strict: false, partitions: 2 });
+    assert.equal(await define('split.part-1'), undefined);
+  });
+
   it('stay unchanged if a definition omits them', async () => {
     await begin();
     await nodes.define('a', { copies: 3, strict: true });
@@ -90,7 +106,7 @@ describe('the replicas of a stream', () => {
 
   it('stay strict when a follower that missed the change has taken over @slow', async () => {
     await begin();
-    await nodes.define('a', { copies: 3 });
+    await nodes.define('a', { copies: 3, strict: false });
     await nodes.append('a', 'one');
     nodes.cluster.kill('c', 'reset');
     await nodes.define('a', { strict: true });
@@ -107,7 +123,7 @@ describe('the replicas of a stream', () => {
 
   it('let another stream use it as a source across a failover', async () => {
     await begin();
-    await nodes.define('a', { copies: 3 });
+    await nodes.define('a', { copies: 3, strict: false });
     await nodes.cluster.settle(nodes.cluster.node('c').streams.define('all', { sources: [{ stream: 'jobs' }] }));
     await nodes.append('c', 'one');
     nodes.cluster.kill('a', 'reset');
@@ -124,7 +140,7 @@ describe('the replicas of a stream', () => {
     const sources = [{ edge: '*', stream: 'jobs' }];
     await nodes.cluster.settle(nodes.cluster.node('hub').streams.define('all', { sources }));
     await nodes.start(...names);
-    await nodes.define('a', { copies: 3 });
+    await nodes.define('a', { copies: 3, strict: false });
     await nodes.append('c', 'one');
     await nodes.cluster.pass(1000);
     nodes.cluster.kill('a', 'reset');

@@ -65,7 +65,7 @@ describe('a new definition of a stream that records topics @slow', () => {
   });
 
   const replicated = withReplication(names);
-  const unreplicated = { ...replicated, copies: undefined };
+  const unreplicated = { ...replicated, copies: 1 as const };
   const before = 'topics: [/in], retention: { age: 1d }';
   for (const [title, options, after] of [
     ['a lower retention, with replicas', replicated, 'topics: [/in], retention: { age: 1h }'],

@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import type { StreamEvent, StreamGap, Streams } from '../../../src/state/streams/api.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
-const data = { data: 'data' };
+const data = { data: 'data', copies: 1 } as const;
 
 /** Reads what a stream has now. */
 async function readAll(streams: Streams, name: string, onGap?: (gap: StreamGap) => void): Promise<StreamEvent[]> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { EventStream } from '../../../src/state/streams/api.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
-const data = { data: 'data' };
+const data = { data: 'data', copies: 1 } as const;
 
 /** A leader `a` with a stream `jobs`, and a node `b` without a data folder. */
 async function startLeader(seed: number, sync: 'always' | 'never' = 'always'): Promise<[SimCluster, EventStream]> {

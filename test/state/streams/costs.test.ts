@@ -74,6 +74,8 @@ describe('a stream that records 500 reports a second', () => {
   it('shows a gap for the reports that were buffered when the power failed', async () => {
     const { cluster, measure } = await start(['a']);
     const { bus } = cluster.node('a');
+    // A write that the failure tears would be a gap of its own, which torn-writes.test.ts covers.
+    cluster.disk('a').faults.delayMaxMs = 0;
     await measure((_, topic) => bus.publish(topic, cluster.simulator.wallMs()));
     bus.publish('/report/last', cluster.simulator.wallMs());
     const failedMs = cluster.simulator.wallMs();

@@ -6,13 +6,12 @@ import type { StreamSettings } from '../../../src/state/streams/api.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
-const data = { data: 'data' };
-const voters = names.map((name) => `${name}:7700`);
+const data = { data: 'data', copies: 1 } as const;
 const setups: Record<string, readonly [NodeOptions, StreamSettings]> = {
-  'without copies': [data, {}],
-  'with copies': [data, { copies: 3 }],
-  'with copies and a registry': [{ ...data, registry: { voters } }, { copies: 3 }],
-  'under the option copies': [withReplication(names), {}],
+  'with one replica': [data, {}],
+  'with replicas and strict: false': [data, { copies: 3, strict: false }],
+  'with replicas of its own': [{ ...withReplication(names), copies: 1 }, { copies: 3 }],
+  'with three voters': [withReplication(names), {}],
 };
 
 describe('a stream that three nodes define concurrently', () => {

@@ -4,7 +4,7 @@ import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { fillDisk } from '../../testing/fill-disk.ts';
 
-const data = { data: 'data' };
+const data = { data: 'data', copies: 1 } as const;
 const accounts = { edge1: 'the key of the first edge' };
 
 async function readAll(cluster: SimCluster, node: string, name: string): Promise<[unknown[], StreamGap[]]> {

@@ -10,7 +10,7 @@ let nodes: ReplicaCluster;
 async function begin(names: readonly string[], settings: StreamSettings = {}, recordBytes = 8000): Promise<void> {
   nodes = new ReplicaCluster(['a', 'b', 'c']);
   await nodes.start(...names);
-  await nodes.define('a', { copies: 2, retention: { bytes: 25 * recordBytes }, ...settings });
+  await nodes.define('a', { copies: 2, strict: false, retention: { bytes: 25 * recordBytes }, ...settings });
   const record = new Uint8Array(recordBytes);
   for (let index = 0; index < count; index += 1) await nodes.use('a', (stream) => stream.append(record));
 }

@@ -49,7 +49,7 @@ describe('a full state store', () => {
   it('records the removal of a stream for a replica that is down', async () => {
     const nodes = new ReplicaCluster(['a', 'b']);
     await nodes.start('a', 'b');
-    await nodes.define('a', { copies: 2 });
+    await nodes.define('a', { copies: 2, strict: false });
     nodes.cluster.kill('b', 'reset');
     fillStore(nodes.cluster.node('a'));
     await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));

@@ -83,12 +83,12 @@ describe('the hidden records of a replicated stream @slow', () => {
   afterEach(() => site.killAll());
 
   for (const [retention, given] of [
-    ['events: 4', 'copies: 3'],
+    ['events: 4', 'copies: 3, strict: false'],
     ['events: 4', 'copies: 3, strict: true'],
-    ['events: 4', 'copies: 3, partitions: 2'],
-    ['bytes: 128KB', 'copies: 3'],
+    ['events: 4', 'copies: 3, strict: false, partitions: 2'],
+    ['bytes: 128KB', 'copies: 3, strict: false'],
     ['age: 1s', 'copies: 3, strict: true'],
-    ['eventsPerTopic: 1, events: 4', 'copies: 3'],
+    ['eventsPerTopic: 1, events: 4', 'copies: 3, strict: false'],
   ] as const) {
     it(`are restored after each node has missed some in a rolling restart, with ${retention}, ${given}`, async () => {
       await begin(['a', 'b', 'c'], given);
@@ -111,7 +111,7 @@ describe('the hidden records of a replicated stream @slow', () => {
 
   for (const retention of ['events: 4', 'age: 1s']) {
     it(`stay hidden at a new leader, with ${retention}`, async () => {
-      await begin(['a', 'b', 'c'], 'copies: 3');
+      await begin(['a', 'b', 'c'], 'copies: 3, strict: false');
       await apply(retention);
       const visible = await read();
       assert.ok(visible.length <= 4);
@@ -122,7 +122,7 @@ describe('the hidden records of a replicated stream @slow', () => {
     });
 
     it(`stay hidden at a restarted leader, with ${retention}`, async () => {
-      await begin(['a', 'b'], 'copies: 2');
+      await begin(['a', 'b'], 'copies: 2, strict: false');
       await apply(retention);
       const visible = await read();
       await site.stop('a', 'b');
@@ -132,14 +132,14 @@ describe('the hidden records of a replicated stream @slow', () => {
   }
 
   it('stay deleted at a new leader after a purge', async () => {
-    await begin(['a', 'b', 'c'], 'copies: 3');
+    await begin(['a', 'b', 'c'], 'copies: 3, strict: false');
     await apply('events: 4', { purge: true });
     await site.stop((await site.info(anyNode())).home);
     assert.deepEqual(await read(), written.slice(-4));
   });
 
   it('reach a new replica', async () => {
-    await begin(['a', 'b'], 'copies: 2');
+    await begin(['a', 'b'], 'copies: 2, strict: false');
     await apply('events: 4');
     await start('c');
     for (const name of ['a', 'b']) await stop(name);
@@ -148,7 +148,7 @@ describe('the hidden records of a replicated stream @slow', () => {
   });
 
   it('stay on a follower that has not learned of the grace period, until the leader ends it', async () => {
-    await begin(['a', 'b'], 'copies: 2');
+    await begin(['a', 'b'], 'copies: 2, strict: false');
     const [, follower] = await findRoles();
     must(dataOwnersOf(hostOf(site.cluster.node(follower))).resources, 'resources').gracePeriodsOf = () => [];
     const { names } = site.cluster.disk(follower);
@@ -160,8 +160,10 @@ describe('the hidden records of a replicated stream @slow', () => {
   });
 
   it('are not sent to a follower that is low on disk space', async () => {
-    await begin(['a', 'b'], 'copies: 2');
-    const ballast = await site.cluster.settle(site.cluster.node('a').streams.define('ballast', { copies: 2 }));
+    await begin(['a', 'b'], 'copies: 2, strict: false');
+    const ballast = await site.cluster.settle(
+      site.cluster.node('a').streams.define('ballast', { copies: 2, strict: false }),
+    );
     for (let n = 0; n < 40; n += 1) await site.cluster.settle(ballast.append(new Uint8Array(500_000)));
     await apply('events: 4');
     const [, follower] = await findRoles();
@@ -175,7 +177,7 @@ describe('the hidden records of a replicated stream @slow', () => {
   });
 
   it('are merged after both sides of a partition have written', async () => {
-    await begin(['a', 'b'], 'copies: 2');
+    await begin(['a', 'b'], 'copies: 2, strict: false');
     await apply('eventsPerTopic: 9, events: 4');
     site.cluster.network.faults.isolate('b');
     await site.cluster.pass(60_000);
@@ -189,7 +191,7 @@ describe('the hidden records of a replicated stream @slow', () => {
   });
 
   it('are repaired from another replica when the leader sends corrupt ones', async () => {
-    await begin(['a', 'b'], 'copies: 3');
+    await begin(['a', 'b'], 'copies: 3, strict: false');
     await apply('events: 4');
     const [leader, follower] = await findRoles();
     const { file, at } = must(findOnDisk(leader, 'record 2.'), 'the record');

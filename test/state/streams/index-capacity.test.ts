@@ -10,7 +10,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 async function start(definition: StreamDefinition, names = ['a']) {
   const cluster = new SimCluster(1, names);
   cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 75_000 });
-  await cluster.startAll({ data: 'data' });
+  await cluster.startAll({ data: 'data', copies: 1 });
   await cluster.settle(cluster.node('a').streams.define('s', definition));
   /** Resolves with the sequence or the error code of each record. */
   const append = async (all: readonly AppendOptions[], name = 's'): Promise<unknown[]> => {
@@ -26,7 +26,7 @@ async function start(definition: StreamDefinition, names = ['a']) {
   };
   const restart = async (): Promise<void> => {
     await cluster.settle(cluster.stop('a'));
-    await cluster.startAll({ data: 'data' });
+    await cluster.startAll({ data: 'data', copies: 1 });
   };
   const concerns = (node = 'a'): string[] =>
     healthOf(cluster.node(node))
@@ -63,7 +63,10 @@ describe('a stream with more topics or ids than the heap has capacity for', () =
   });
 
   it('also limits the index of a follower', async () => {
-    const { append, concerns } = await start({ copies: 2, retention: { eventsPerTopic: 1 } }, ['a', 'b']);
+    const { append, concerns } = await start({ copies: 2, strict: false, retention: { eventsPerTopic: 1 } }, [
+      'a',
+      'b',
+    ]);
     await append(flood);
     assert.deepEqual(concerns('b'), ['the index of topics of stream s']);
   });

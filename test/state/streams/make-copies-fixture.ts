@@ -8,7 +8,7 @@ import { makeFolder } from '../../io/storage/real-folder.ts';
 
 const folder = process.argv[2];
 if (folder === undefined) throw new Error('give a folder');
-const writer = createNode({ name: 'writer', port: 0, seeds: [], data: folder, logger: false });
+const writer = createNode({ name: 'writer', port: 0, seeds: [], data: folder, registry: true, logger: false });
 await writer.start();
 const others = ['second', 'third'].map((name) => {
   const disk = makeFolder();
@@ -18,7 +18,7 @@ for (const { node } of others) await node.start();
 const orders = await writer.streams.define('orders');
 await orders.append('boiler', { id: 'first' });
 await orders.consumer('billing').acknowledge(1);
-await writer.streams.update('orders', { copies: 3 });
+await writer.streams.update('orders', { copies: 3, strict: false });
 while ((await orders.append('pump', { id: 'second' })).copies !== 3) await new Promise((done) => setTimeout(done, 50));
 for (const { node, disk } of others) {
   await node.stop();

@@ -16,5 +16,5 @@ await readings.append(mixed, { id: 'second', key: 'b1', topic: '/device/b2/repor
 await readings.append(new Map([['a', new Set([1])]]), { headers: { ü: 'ö' } });
 await readings.consumer('reader', { retry: { attempts: 3 } }).acknowledge(2);
 await node.streams.publishAt(4_000_000_000_000, '/later', { text: 'in the year 2096' });
-await (await node.streams.define('orders', { copies: 2 })).append('boiler', { id: 'first' });
+await (await node.streams.define('orders', { copies: 2, strict: false })).append('boiler', { id: 'first' });
 await node.stop();

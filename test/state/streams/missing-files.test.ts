@@ -17,7 +17,7 @@ function hasRecord(node: string, text: string): boolean {
 async function begin(settings: StreamSettings): Promise<void> {
   nodes = new ReplicaCluster(names);
   await nodes.start(...names);
-  await nodes.define('a', { copies: 3, ...settings });
+  await nodes.define('a', { copies: 3, strict: false, ...settings });
   await nodes.append('a', 'the first');
 }
 

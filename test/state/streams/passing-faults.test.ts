@@ -3,9 +3,10 @@ import { ClusterError, mayHaveRun } from '../../../src/base/errors.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 import type { EventStream, StreamSettings } from '../../../src/state/streams/api.ts';
+import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
-const data = { data: 'data' };
+let data: NodeOptions;
 let cluster: SimCluster;
 
 /** All nodes have a data folder, and `a` is the leader of `orders`. */
@@ -16,7 +17,8 @@ async function begin(names: readonly string[], definition: StreamSettings = {}):
 
 async function startNodes(names: readonly string[]): Promise<void> {
   cluster = new SimCluster(7, names);
-  await cluster.startAll({ ...data, registry: new MemoryRegistry(cluster.network.machine('registry').clock) });
+  data = { data: 'data', copies: 1, registry: new MemoryRegistry(cluster.network.machine('registry').clock) };
+  await cluster.startAll(data);
   await cluster.pass(500);
 }
 
@@ -123,7 +125,7 @@ describe('a node with streams under transient faults', () => {
 
   it('forgets a stream that was removed while this node was down', async () => {
     await begin(['a', 'b', 'c', 'd']);
-    await cluster.settle(cluster.node('a').streams.define('copied', { copies: 2 }));
+    await cluster.settle(cluster.node('a').streams.define('copied', { copies: 2, strict: false }));
     for (const node of ['c', 'd']) await cluster.settle(cluster.stop(node));
     await cluster.pass(15_000);
     for (const name of ['orders', 'copied']) await cluster.settle(cluster.node('a').streams.remove(name));
@@ -221,7 +223,7 @@ describe('a node with streams under transient faults', () => {
   });
 
   it('reports that a record may have been stored if one append attempt got no response', async () => {
-    const atLeader = await begin(['a', 'b', 'c'], { copies: 2 });
+    const atLeader = await begin(['a', 'b', 'c'], { copies: 2, strict: false });
     const { copy = '' } = await cluster.settle(atLeader.info());
     const orders = await open(copy === 'b' ? 'c' : 'b');
     cluster.kill(copy, 'silent');

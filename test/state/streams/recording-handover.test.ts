@@ -17,7 +17,11 @@ class Recording {
 
   constructor(seed: number) {
     this.cluster = new SimCluster(seed, ['a', 'b', 'c', 'p', 'q']);
-    this.#options = { data: 'data', registry: new MemoryRegistry(this.cluster.network.machine('registry').clock) };
+    this.#options = {
+      data: 'data',
+      copies: 1 as const,
+      registry: new MemoryRegistry(this.cluster.network.machine('registry').clock),
+    };
   }
 
   async start(name: string): Promise<void> {

@@ -33,7 +33,7 @@ const remove = (node = 'a') => nodes.cluster.settle(nodes.cluster.node(node).str
 
 /** Node b misses the removal, and then is the leader alone. */
 async function missRemoval(others: readonly string[] = []): Promise<void> {
-  await begin({ copies: 2 }, others);
+  await begin({ copies: 2, strict: false }, others);
   for (const name of others) nodes.cluster.kill(name, 'reset');
   nodes.cluster.kill('b', 'reset');
   await remove();
@@ -65,7 +65,7 @@ describe('the removal of a stream', () => {
 
   for (const [kind, settings] of [
     ['without copies', {}],
-    ['with copies', { copies: 2 }],
+    ['with copies', { copies: 2, strict: false }],
     ['that is strict', strict],
   ] as const) {
     for (const [state, full, afterMs] of [
@@ -129,12 +129,12 @@ describe('the removal of a stream', () => {
     await missRemoval();
     await nodes.start('a');
     await nodes.cluster.pass(3000);
-    await assertGone({ copies: 2 });
+    await assertGone({ copies: 2, strict: false });
   });
 
   it('does not affect a leader that missed it and has accepted records since, even after a restart', async () => {
     await missRemoval();
-    await nodes.define('b', { copies: 2 });
+    await nodes.define('b', { copies: 2, strict: false });
     const seen: unknown[] = [];
     await nodes.use('b', async (stream) =>
       stream.consumer('old', { from: 'start' }).handle(({ value }) => void seen.push(value)),
@@ -149,16 +149,16 @@ describe('the removal of a stream', () => {
     await nodes.start('a', 'b');
     assert.deepEqual((await nodes.read('a')).slice(1), ['new', 'later']);
     await remove();
-    await assertGone({ copies: 2 });
+    await assertGone({ copies: 2, strict: false });
   });
 
   for (const copies of [1, 2] as const) {
     it(`during a network partition keeps the records of a new stream of that name, with copies: ${copies}`, async () => {
-      await begin({ copies: 2 });
+      await begin({ copies: 2, strict: false });
       nodes.cluster.network.faults.partition(['a'], ['b']);
       await nodes.cluster.pass(30_000);
       await remove();
-      await nodes.define('a', { copies });
+      await nodes.define('a', { copies, strict: false });
       await nodes.append('a', 'new');
       nodes.cluster.network.faults.heal();
       await nodes.cluster.pass(30_000);
@@ -169,7 +169,7 @@ describe('the removal of a stream', () => {
 
   for (const since of [[], ['since']]) {
     it(`during a network partition gives a new strict stream ${since.length > 0 ? 'the records that were taken since' : 'no old record'}`, async () => {
-      await begin({ copies: 2 }, ['c']);
+      await begin({ copies: 2, strict: false }, ['c']);
       nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
       await nodes.cluster.pass(20_000);
       await remove();
@@ -185,7 +185,7 @@ describe('the removal of a stream', () => {
 
   for (const [kind, settings] of [
     ['no', undefined],
-    ['a copied', { copies: 2 }],
+    ['a copied', { copies: 2, strict: false }],
     ['a strict', strict],
   ] as const) {
     it(`preserves later records whose leader has crashed, if the other nodes have ${kind} new stream of that name`, async () => {
@@ -199,12 +199,12 @@ describe('the removal of a stream', () => {
       assert.equal((await nodes.append('a', 'later')).copies, 2);
       assert.deepEqual((await nodes.read('a')).slice(1), ['since', 'later']);
       await remove();
-      await assertGone({ copies: 2 });
+      await assertGone({ copies: 2, strict: false });
     });
   }
 
   for (const [kind, settings] of [
-    ['with copies', { copies: 2 }],
+    ['with copies', { copies: 2, strict: false }],
     ['that has become strict', strict],
   ] as const) {
     for (const crashed of [['b'], ['b', 'c']]) {
@@ -241,7 +241,7 @@ describe('the removal of a stream', () => {
   }
 
   it('propagates to a replica whose old records are from a term that the removing node missed', async () => {
-    await begin({ copies: 2 }, ['c']);
+    await begin({ copies: 2, strict: false }, ['c']);
     await nodes.stop('a');
     await nodes.cluster.pass(3000);
     await nodes.append('b', 'without a');
@@ -253,7 +253,7 @@ describe('the removal of a stream', () => {
     await remove();
     await nodes.start('b', 'c');
     await nodes.cluster.pass(3000);
-    await assertGone({ copies: 2 });
+    await assertGone({ copies: 2, strict: false });
   });
 
   for (const [kind, by, others] of [
@@ -274,7 +274,7 @@ describe('the removal of a stream', () => {
   }
 
   it('by an earlier release propagates through a non-replica node to a leader with old records', async () => {
-    await begin({ copies: 2 }, ['d']);
+    await begin({ copies: 2, strict: false }, ['d']);
     const id = (await nodes.info('a')).id ?? assert.fail();
     nodes.killAll();
     await nodes.start('d');
@@ -285,7 +285,7 @@ describe('the removal of a stream', () => {
   });
 
   it('during a network partition preserves a record that the leader acknowledged after continuing alone', async () => {
-    await begin({ copies: 2 });
+    await begin({ copies: 2, strict: false });
     nodes.cluster.network.faults.partition(['a'], ['b']);
     assert.equal((await nodes.append('a', 'waiting')).copies, 1);
     await nodes.cluster.pass(20_000);
@@ -296,7 +296,7 @@ describe('the removal of a stream', () => {
   });
 
   it('evicts the oldest of 10,000 tombstones, even after a restart', async () => {
-    await begin({ copies: 2 });
+    await begin({ copies: 2, strict: false });
     const id = (await nodes.info('a')).id ?? assert.fail();
     for (let left = 10_000; left > 0; left -= 1) notesOf('a').put(String(left), new Uint8Array());
     await nodes.stop('a', 'b');
@@ -307,14 +307,14 @@ describe('the removal of a stream', () => {
   });
 
   it('finds the oldest tombstone by timestamp, because a compacted log returns old values last', async () => {
-    await begin({ copies: 2 });
+    await begin({ copies: 2, strict: false });
     for (let age = 1; age <= 10_000; age += 1) notesOf('a').put(String(age), textToBytes(`a\n\n${20_000 - age}`));
     await remove();
     assert.deepEqual([notesOf('a').has('1'), notesOf('a').has('10000')], [true, false]);
   });
 
   it('frees the space but fails while a replica is down and no disk can store the tombstone', async () => {
-    await begin({ copies: 2 });
+    await begin({ copies: 2, strict: false });
     nodes.cluster.kill('b', 'reset');
     nodes.cluster.disk('a').faults.totalBytes = 1;
     await assert.rejects(remove(), { code: 'disk-full', message: /files of stream jobs are deleted/ });
@@ -324,6 +324,6 @@ describe('the removal of a stream', () => {
     nodes.killAll();
     await nodes.start('a', 'b');
     await nodes.cluster.pass(1000);
-    await assertGone({ copies: 2 });
+    await assertGone({ copies: 2, strict: false });
   });
 });

@@ -21,7 +21,7 @@ describe('a replica that merges its records into another leader', () => {
   afterEach(() => nodes.killAll());
 
   it('does not duplicate records that this leader has written since an earlier merge @slow', async () => {
-    await nodes.define('a', { copies: 3 });
+    await nodes.define('a', { copies: 3, strict: false });
     await nodes.append('a', 'at the start');
     await cutOff('c');
     await nodes.cluster.pass(25_000);

@@ -18,7 +18,7 @@ export class ReplicaCluster {
   }
 
   async start(...names: readonly string[]): Promise<void> {
-    const options = { data: 'data', registry: this.registry, ...this.options };
+    const options = { data: 'data', registry: this.registry, copies: 1 as const, ...this.options };
     await this.cluster.settle(Promise.all(names.map((name) => this.cluster.start(name, options))));
     await this.cluster.pass(500);
   }

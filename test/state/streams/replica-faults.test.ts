@@ -136,7 +136,7 @@ describe('the replicas of a stream', () => {
   });
 
   it('treat a node as corrupt only until it has received the state from a leader', async () => {
-    await begin({ copies: 3 });
+    await begin({ copies: 3, strict: false });
     await nodes.stop('b');
     damageLives('b');
     await nodes.start('b');
@@ -147,7 +147,7 @@ describe('the replicas of a stream', () => {
   });
 
   it('can become strict after a leader has failed in the middle of that change', async () => {
-    await begin({ copies: 3 });
+    await begin({ copies: 3, strict: false });
     const { id } = await nodes.info('a');
     const entry = { format: 1, id, home: 'a', term: '', holders: ['the replica at a'] };
     await nodes.cluster.settle(nodes.cluster.node('a').registry.put('/streams/jobs', JSON.stringify(entry)));
@@ -205,7 +205,7 @@ describe('the replicas of a stream', () => {
     await nodes.start('b');
     const { faults } = nodes.cluster.disk('a');
     faults.delayMaxMs = 400;
-    const starting = nodes.cluster.start('a', { data: 'data', registry: nodes.registry });
+    const starting = nodes.cluster.start('a', { data: 'data', copies: 1, registry: nodes.registry });
     const { rpc, streams } = nodes.cluster.node('b');
     await nodes.cluster.until(() => rpc.instances('scalebus.streams').some(({ node }) => node === 'a'));
     const jobs = await nodes.cluster.settle(streams.define('jobs'));

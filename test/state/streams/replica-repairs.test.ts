@@ -25,7 +25,9 @@ async function start(...names: readonly string[]): Promise<void> {
     info: (text: string) => onInfo?.(text),
     debug: ignore,
   };
-  await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { data: 'data', registry, logger }))));
+  await cluster.settle(
+    Promise.all(names.map((name) => cluster.start(name, { data: 'data', copies: 1, registry, logger }))),
+  );
   await cluster.pass(1000);
 }
 
@@ -102,7 +104,7 @@ describe('the replicas of a replicated stream', () => {
 
   describe('with corrupt records', () => {
     it('repair each other on a read, and persist the repair', async () => {
-      await begin({ copies: 2 });
+      await begin({ copies: 2, strict: false });
       damage('a', 'order 2');
       damage('a', 'order 3');
       damage('b', 'order 4');
@@ -116,7 +118,7 @@ describe('the replicas of a replicated stream', () => {
     });
 
     it('repair records that nobody reads', async () => {
-      await begin({ copies: 2 });
+      await begin({ copies: 2, strict: false });
       damage('b', 'order 2');
       await cluster.pass(65_000);
       await stop('a');
@@ -125,7 +127,7 @@ describe('the replicas of a replicated stream', () => {
     });
 
     it('report what no replica has, and keep the rest', async () => {
-      await begin({ copies: 2 });
+      await begin({ copies: 2, strict: false });
       for (const text of ['order 2', 'order 3']) damage('a', text);
       damage('b', 'order 2');
       assert.deepEqual(await read('a'), orders.with(1, 'gap'));
@@ -133,11 +135,11 @@ describe('the replicas of a replicated stream', () => {
     });
 
     it('make a consumer wait for an intact replica that is down', async () => {
-      await begin({ copies: 2 });
+      await begin({ copies: 2, strict: false });
       damage('a', 'order 2');
       await stop('b');
       const handled: unknown[] = [];
-      const stream = await define('a', { copies: 2 });
+      const stream = await define('a', { copies: 2, strict: false });
       stream.consumer('billing').handle(({ value }) => void handled.push(value));
       await cluster.pass(10_000);
       assert.deepEqual(handled, ['order 1']);
@@ -311,13 +313,13 @@ describe('the replicas of a replicated stream', () => {
   });
 
   it('keep sequences and positions when a node with a new disk has recreated the stream', async () => {
-    await begin({ copies: 2 });
+    await begin({ copies: 2, strict: false });
     await use('a', (stream) => stream.consumer('billing').acknowledge(5));
     cluster.failPower('a', 'b');
     cluster.disk('a').erase();
     await start('a');
     const handled: unknown[] = [];
-    const stream = await define('a', { copies: 2 });
+    const stream = await define('a', { copies: 2, strict: false });
     await append('a', 'meanwhile');
     stream.consumer('billing').handle(({ value }) => void handled.push(value));
     await start('b', 'c');
@@ -353,10 +355,10 @@ describe('the replicas of a replicated stream', () => {
   }
 
   it('blame no other node for the full disk of a new leader @slow', async () => {
-    await begin({ copies: 2, whenFull: 'refuse' });
+    await begin({ copies: 2, strict: false, whenFull: 'refuse' });
     await start('c');
     const { faults } = cluster.disk('a');
-    await harmNewLeader({ copies: 2, whenFull: 'refuse' }, () => (faults.totalBytes = 1));
+    await harmNewLeader({ copies: 2, strict: false, whenFull: 'refuse' }, () => (faults.totalBytes = 1));
     await cluster.pass(3000);
     Object.assign(faults, healthyDisk());
     await cluster.pass(8000);
@@ -402,7 +404,7 @@ describe('the replicas of a replicated stream', () => {
 
   for (const retention of [{ events: 2 }, { untilAcknowledged: true }]) {
     it(`apply the retention ${JSON.stringify(retention)} on a new replica, and report no loss @slow`, async () => {
-      await begin({ copies: 2, retention });
+      await begin({ copies: 2, strict: false, retention });
       await use('a', (stream) => stream.consumer('billing').acknowledge(3));
       await cluster.pass(10_000);
       await stop('b');

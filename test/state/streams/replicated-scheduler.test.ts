@@ -3,7 +3,7 @@ import { ReplicaCluster } from './replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
 
-describe('publishAt with replication', () => {
+describe('publishAt with three replicas', () => {
   for (const fault of ['one node is lost', 'all nodes restart and one is wiped']) {
     it(`publishes each event once and in order although ${fault} @slow`, async () => {
       const nodes = new ReplicaCluster(names, { copies: 3 });

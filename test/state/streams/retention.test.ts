@@ -8,7 +8,7 @@ let jobs: EventStream;
 
 async function begin(settings: StreamSettings = {}, names = ['home']): Promise<void> {
   cluster = new SimCluster(1, names);
-  await cluster.startAll({ data: 'data' });
+  await cluster.startAll({ data: 'data', copies: 1 });
   jobs = await cluster.settle(cluster.node('home').streams.define('jobs', settings));
 }
 
@@ -40,7 +40,11 @@ describe('the retention of a stream', () => {
   it('resumes a consumer at the oldest remaining event, and warns about the missed ones', async () => {
     const warnings: string[] = [];
     cluster = new SimCluster(1, ['home']);
-    await cluster.startAll({ data: 'data', logger: { ...silentLogger, warn: (text) => void warnings.push(text) } });
+    await cluster.startAll({
+      data: 'data',
+      copies: 1,
+      logger: { ...silentLogger, warn: (text) => void warnings.push(text) },
+    });
     jobs = await cluster.settle(cluster.node('home').streams.define('jobs', { retention: { events: 2 } }));
     const seen: unknown[] = [];
     const handle = () => jobs.consumer('worker').handle(({ value }) => seen.push(value));
@@ -73,7 +77,7 @@ describe('the retention of a stream', () => {
   });
 
   it('keeps a steady flow only slightly past its age limit, in few files, on the follower too', async () => {
-    await begin({ retention: { age: '2m' }, copies: 2 }, ['home', 'copy']);
+    await begin({ retention: { age: '2m' }, copies: 2, strict: false }, ['home', 'copy']);
     for (let second = 0; second < 300; second += 2) {
       await append(`${second}`);
       await cluster.pass(2000);
@@ -123,7 +127,7 @@ describe('the retention of a stream', () => {
   });
 
   it('also applies to a follower, which takes over with the unexpired events', async () => {
-    await begin({ retention: { age: '1m' }, copies: 2 }, ['home', 'copy']);
+    await begin({ retention: { age: '1m' }, copies: 2, strict: false }, ['home', 'copy']);
     await append('gone');
     await cluster.pass(80_000);
     await append('old');

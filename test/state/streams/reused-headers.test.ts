@@ -5,7 +5,7 @@ describe('headers that a program changes after an append', () => {
   for (const writer of ['a', 'b']) {
     it(`are stored with their original values when appended from node ${writer}`, async () => {
       const cluster = new SimCluster(1, ['a', 'b']);
-      await cluster.startAll({ data: 'data' });
+      await cluster.startAll({ data: 'data', copies: 1 });
       await cluster.settle(cluster.node('a').streams.define('orders'));
       await cluster.pass(2000);
       const stream = await cluster.settle(cluster.node(writer).streams.open('orders'));

@@ -10,7 +10,7 @@ async function start(names: readonly string[]) {
   const cluster = new SimCluster(1, names);
   const heap = { liveBytes: 0, limitBytes: 200_000 };
   cluster.readHeap = () => ({ ...heap });
-  await cluster.startAll({ data: 'data' });
+  await cluster.startAll({ data: 'data', copies: 1 });
   const define = (name: string, definition: StreamDefinition = {}, node = 'a'): Promise<unknown> =>
     cluster.settle(
       cluster
@@ -23,7 +23,7 @@ async function start(names: readonly string[]) {
     );
   const restart = async (): Promise<readonly string[]> => {
     await cluster.settle(cluster.stop('a'));
-    await cluster.startAll({ data: 'data' });
+    await cluster.startAll({ data: 'data', copies: 1 });
     return (await cluster.settle(cluster.node('a').streams.list())).map(({ name }) => name);
   };
   return { cluster, heap, define, restart };
@@ -52,7 +52,7 @@ describe('the streams of a node', () => {
 
   it('share heap capacity with the program and with replicas of streams from other nodes', async () => {
     const { cluster, heap, define } = await start(['a', 'b']);
-    for (const name of ['s0', 's1', 's2']) await define(name, { copies: 2 }, 'b');
+    for (const name of ['s0', 's1', 's2']) await define(name, { copies: 2, strict: false }, 'b');
     await cluster.pass(3000);
     heap.liveBytes = 170_000;
     assert.equal(await define('own'), 'overloaded');

@@ -11,7 +11,7 @@ describe('a stream at its limits', () => {
 
   beforeEach(async () => {
     cluster = new SimCluster(3, ['a', 'b']);
-    await cluster.startAll({ data: 'data' });
+    await cluster.startAll({ data: 'data', copies: 1 });
   });
 
   afterEach(async () => {

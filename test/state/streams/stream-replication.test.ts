@@ -5,7 +5,7 @@ import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 import { healthyDisk } from '../../../src/testing/sim-disk.ts';
 
-const data = { data: 'data' };
+const data = { data: 'data', copies: 1 } as const;
 let cluster: SimCluster;
 
 async function begin(names: readonly string[], definition: StreamDefinition = {}): Promise<MemoryRegistry> {
@@ -13,7 +13,7 @@ async function begin(names: readonly string[], definition: StreamDefinition = {}
   const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
   await cluster.startAll(definition.strict === true ? { ...data, registry } : data);
   await cluster.pass(500);
-  await cluster.settle(cluster.node('a').streams.define('jobs', { copies: 2, ...definition }));
+  await cluster.settle(cluster.node('a').streams.define('jobs', { copies: 2, strict: false, ...definition }));
   return registry;
 }
 
@@ -116,12 +116,15 @@ describe('a replicated stream', () => {
   });
 
   it('becomes one stream if both sides of a network partition defined it', async () => {
-    await begin(['a']);
-    await append('a', 'a');
+    cluster = new SimCluster(5, ['a', 'b']);
+    await cluster.startAll(data);
+    await cluster.until(() => cluster.node('b').registry.state === 'connected');
     cluster.network.faults.isolate('b');
-    await cluster.settle(cluster.start('b', data));
-    await cluster.settle(cluster.node('b').streams.define('jobs', { copies: 2 }));
-    await append('b', 'b');
+    await cluster.pass(30_000);
+    for (const name of ['a', 'b']) {
+      await cluster.settle(cluster.node(name).streams.define('jobs', { copies: 2, strict: false }));
+      await append(name, name);
+    }
     cluster.network.faults.heal();
     await cluster.pass(90_000);
     assert.deepEqual([await values('b'), (await info('a')).copy], [['a', 'b'], 'b']);
@@ -130,7 +133,8 @@ describe('a replicated stream', () => {
   it('has no gap if all nodes define it concurrently', async () => {
     await begin(['a', 'b', 'c']);
     cluster.disk('c').faults.delayMaxMs = 30;
-    const define = (name: string) => cluster.node(name).streams.define('new', { copies: 2, topics: ['/new'] });
+    const define = (name: string) =>
+      cluster.node(name).streams.define('new', { copies: 2, strict: false, topics: ['/new'] });
     await cluster.settle(Promise.all(cluster.running.map(define)));
     await cluster.pass(5000);
     assert.equal((await cluster.settle(define('a').then((stream) => stream.info()))).next, 1);
@@ -142,7 +146,7 @@ describe('a replicated stream', () => {
     await use('a', (stream) => stream.consumer('worker').acknowledge(1));
     await cluster.settle(cluster.start('b', data));
     await cluster.pass(2000);
-    await cluster.settle(cluster.node('b').streams.update('jobs', { copies: 2, topics: ['/job'] }));
+    await cluster.settle(cluster.node('b').streams.update('jobs', { copies: 2, strict: false, topics: ['/job'] }));
     cluster.kill('a', 'reset');
     await append('b', 'three');
     await cluster.settle(cluster.node('b').bus.publishConfirmed('/job', 'four', { level: 'handled' }));
@@ -157,7 +161,7 @@ describe('a replicated stream', () => {
     await cluster.settle(cluster.start('b', data));
     await cluster.pass(20_000);
     assert.deepEqual(await cluster.settle(cluster.node('b').streams.list()), []);
-    await cluster.settle(cluster.node('b').streams.define('jobs', { copies: 2 }));
+    await cluster.settle(cluster.node('b').streams.define('jobs', { copies: 2, strict: false }));
     assert.deepEqual(await values('a'), []);
   });
 
@@ -261,12 +265,17 @@ describe('a replicated stream', () => {
     assert.deepEqual(await append('b', 'two'), { sequence: 2, repeated: false, copies: 2 });
   });
 
-  it('rejects strict mode without a registry, or with sync: never', async () => {
+  it('rejects strict mode with sync: never', async () => {
     await begin(['a']);
     const { streams } = cluster.node('a');
     await assert.rejects(cluster.settle(streams.define('safe', { strict: true, sync: 'never' })), /always/);
-    await assert.rejects(cluster.settle(streams.define('safe', { strict: true })), /registry/);
-    await assert.rejects(cluster.settle(streams.update('jobs', { strict: true })), /registry/);
     await cluster.settle(streams.define('safe'));
+  });
+
+  it('confirms nothing on a lone node unless it has strict: false, and says why', async () => {
+    await begin(['a']);
+    assert.equal((await append('a', 'one')).copies, 1);
+    const safe = await cluster.settle(cluster.node('a').streams.define('safe', { copies: 2 }));
+    await assert.rejects(cluster.settle(safe.append('one')), /strict: false/);
   });
 });

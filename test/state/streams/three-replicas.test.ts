@@ -80,7 +80,7 @@ describe('a stream with three replicas', () => {
       cluster.failPower('a', 'c');
       for (const { name, files } of backups) cluster.disk(name).restore(files);
       nodes.options = { registry: new MemoryRegistry(cluster.network.machine('registry').clock) };
-      const starting = cluster.start('c', { data: 'data', ...nodes.options });
+      const starting = cluster.start('c', { data: 'data', copies: 1, ...nodes.options });
       const opening = new Pending();
       const host = hostOf(cluster.node('c'));
       const use = host.use.bind(host);
@@ -221,7 +221,7 @@ describe('a stream with three replicas', () => {
   });
 
   it('reports the unseen records as a gap to a reader on the losing side of a merge @slow', async () => {
-    await begin(['a', 'b', 'c'], { copies: 3 });
+    await begin(['a', 'b', 'c'], { copies: 3, strict: false });
     await nodes.start('d');
     nodes.cluster.network.faults.partition(['a', 'b'], ['c', 'd']);
     await nodes.cluster.pass(12_000);
@@ -238,7 +238,7 @@ describe('a stream with three replicas', () => {
   });
 
   it('reports a merge gap on another node too, if the reader passes its last event @slow', async () => {
-    await begin(['a', 'b', 'c'], { copies: 3 });
+    await begin(['a', 'b', 'c'], { copies: 3, strict: false });
     await nodes.start('d');
     const read = (node: string, options: ReadOptions): Promise<(StreamEvent | StreamGap)[]> =>
       nodes.use(node, async (stream) => {

@@ -135,7 +135,7 @@ describe('a stream whose last write has a hole', () => {
   });
 
   it('does not count a follower as a replica until it has filled the hole', async () => {
-    await begin(['a', 'b'], { copies: 2 });
+    await begin(['a', 'b'], { copies: 2, strict: false });
     const disks = await transferUntilWrittenOn('b', ['a']);
     destroy(disks.get('b'), two);
     crashWith(disks);
@@ -146,7 +146,7 @@ describe('a stream whose last write has a hole', () => {
   });
 
   it('does not count a follower whose leader has failed to send the records of the hole', async () => {
-    await begin(['a', 'b'], { copies: 2 });
+    await begin(['a', 'b'], { copies: 2, strict: false });
     const disks = await transferUntilWrittenOn('b', ['a']);
     destroy(disks.get('b'), two);
     crashWith(disks);
@@ -168,7 +168,7 @@ describe('a stream whose last write has a hole', () => {
   });
 
   it('waits for a replica that has the records of the hole, so that the edge does not add them twice', async () => {
-    await begin(['a', 'b'], { copies: 2 });
+    await begin(['a', 'b'], { copies: 2, strict: false });
     const disks = await transferUntilWrittenOn('b', ['a']);
     destroy(disks.get('b'), two);
     crashWith(disks);

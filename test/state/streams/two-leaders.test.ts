@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { StreamDefinition, StreamEvent } from '../../../src/state/streams/api.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
-const data = { data: 'data' };
+const data = { data: 'data', copies: 1 } as const;
 
 async function startPair(seed: number, names: readonly string[] = ['a', 'b']): Promise<SimCluster> {
   const cluster = new SimCluster(seed, names);
@@ -82,6 +82,7 @@ describe('a stream that both sides of a network partition defined', () => {
     const logger = { error: add, warn: add, info: () => undefined, debug: () => undefined };
     await cluster.settle(cluster.start('a', data), 60_000);
     await cluster.settle(cluster.start('b', { ...data, logger }), 60_000);
+    await cluster.until(() => cluster.node('b').registry.state === 'connected');
     cluster.network.faults.isolate('b');
     await cluster.pass(30_000);
     await define(cluster, 'a', { topics: ['/x'] });

@@ -7,7 +7,8 @@ describe('registry/embedded', function embedded() {
 
   for (const count of [1, 3, 5]) {
     checkRegistry({ describe, it }, `${count} whole nodes${count === 1 ? '' : ' @slow'}`, async () => {
-      const { cluster, names, voters, options, guest } = await startVoters(count);
+      // The suite needs an empty registry, and nodes with several replicas store their claims in it.
+      const { cluster, names, voters, options, guest } = await startVoters(count, { copies: 1 });
       const { network, simulator } = cluster;
       const sessionMs = 2500;
       const faults = names.flatMap((name): RegistryFault[] => [

@@ -119,13 +119,18 @@ describe('registry/embedded: whole nodes', function nodes() {
   it('hands the leadership over in a rolling restart, so that no write waits for an election @slow', async () => {
     const { cluster, names, options } = await startVoters(3);
     const { registry } = await cluster.settle(cluster.start('client'));
+    const written: unknown[] = [];
+    registry.watch('/k').subscribe((event) => {
+      if (event.type === 'changes') written.push(...event.changes);
+    });
+    await cluster.pass(1000);
     for (const name of names) {
       await cluster.settle(cluster.stop(name));
       await cluster.settle(registry.put('/k', name), 300);
       await cluster.settle(cluster.start(name, options));
       await cluster.pass(1000);
     }
-    assert.equal((await cluster.settle(registry.get('/k')))?.revision, 3);
+    assert.equal(written.length, 3);
   });
 
   it('lets writes wait through a handover that takes longer than an election timeout', async () => {

@@ -117,8 +117,8 @@ function isNoteOfDeletion(table: string, value: string): boolean {
 }
 
 for (const [setup, options] of Object.entries<NodeOptions>({
-  'without copies @slow': {},
-  'with copies': { copies: 3 },
+  'with one replica @slow': { copies: 1 },
+  'with three replicas': { copies: 3 },
 })) {
   describe(`the lifecycle of a tenant on three nodes ${setup}`, function life() {
     this.timeout(120_000);

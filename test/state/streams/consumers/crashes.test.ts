@@ -7,7 +7,7 @@ import type { NodeOptions } from '../../../../src/index.ts';
 import type { EventStream } from '../../../../src/state/streams/api.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
-const data = { data: 'data' };
+const data = { data: 'data', copies: 1 } as const;
 const names = ['a', 'b', 'c'];
 let cluster: SimCluster;
 

@@ -4,7 +4,7 @@ import type { NodeOptions } from '../../../../src/index.ts';
 import type { EventStream } from '../../../../src/state/streams/api.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
-const data = { data: 'data' };
+const data = { data: 'data', copies: 1 } as const;
 const servers = ['a', 'b', 'c'];
 const failure = 'its handler failed: Error: the database is down';
 let cluster: SimCluster;

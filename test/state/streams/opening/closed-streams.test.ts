@@ -13,13 +13,13 @@ describe('a stream that is changed while its disk fails', () => {
   for (const [title, before, change, fault, timesMs] of [
     ['gets topics', {}, { topics: ['/a'] }, noFiles, [0]],
     ['keeps the newest', {}, { retention: { eventsPerTopic: 1 } }, noFiles, [5, 8]],
-    ['gets copies', {}, { copies: 2 }, noFiles, [22, 25]],
-    ['gets copies on a full disk', {}, { copies: 2 }, full, [2]],
+    ['gets copies', {}, { copies: 2, strict: false }, noFiles, [22, 25]],
+    ['gets copies on a full disk', {}, { copies: 2, strict: false }, full, [2]],
   ] satisfies [string, StreamDefinition, StreamDefinition, object, number[]][]) {
     for (const afterMs of timesMs) {
       it(`recovers automatically afterwards if it ${title}, and the fault begins after ${afterMs} ms`, async () => {
         const cluster = new SimCluster(1, ['a', 'b']);
-        await cluster.startAll({ data: 'data' });
+        await cluster.startAll({ data: 'data', copies: 1 });
         const node = cluster.node('a');
         const stream = await cluster.settle(node.streams.define('s', before));
         await cluster.pass(1000);
@@ -49,7 +49,7 @@ describe('a stream that is removed', () => {
   ] as const) {
     it(`${title}, and its records do not come back`, async () => {
       const cluster = new SimCluster(1, ['a', 'b']);
-      await cluster.startAll({ data: 'data' });
+      await cluster.startAll({ data: 'data', copies: 1 });
       const { faults, names } = cluster.disk('a');
       const hasFiles = (): boolean => names.filePaths.some((path) => path.includes('gone'));
       const append = async (): Promise<number> =>

@@ -127,13 +127,15 @@ describe('a partitioned stream', () => {
 
   for (const copies of [1, 2] as const) {
     it(`is created once when nodes define it concurrently, and starts empty after a removal, with ${copies} replicas`, async () => {
-      const old = await begin({ copies });
+      const old = await begin({ copies, strict: false });
       await fill(old);
       await settle(on('c').remove('jobs'));
       await nodes.cluster.pass(25_000);
       await assert.rejects(settle(on('a').open('jobs')), { code: 'not-found' });
       assert.deepEqual([await listNames('b'), nodes.holders()], [[], []]);
-      const all = await settle(Promise.all(three.map((node) => on(node).define('jobs', { partitions: 4, copies }))));
+      const all = await settle(
+        Promise.all(three.map((node) => on(node).define('jobs', { partitions: 4, copies, strict: false }))),
+      );
       for (const stream of all) await fill(stream);
       assert.deepEqual(await nodes.read('a'), [...keys, ...keys, ...keys]);
       await assert.rejects(old.append(1), /open it again/);
@@ -143,7 +145,7 @@ describe('a partitioned stream', () => {
       nodes = new ReplicaCluster(three);
       await nodes.start(...three);
       const isBegun = (): boolean => inner('a').partitions.find('jobs').length > 0;
-      void Promise.allSettled([on('c').define('jobs', { partitions: 6, copies })]);
+      void Promise.allSettled([on('c').define('jobs', { partitions: 6, copies, strict: false })]);
       await nodes.cluster.until(isBegun);
       nodes.cluster.kill('c', 'reset');
       await nodes.cluster.pass(1000);
@@ -155,7 +157,7 @@ describe('a partitioned stream', () => {
     });
 
     it(`is gone after a crash of all nodes in the middle of its removal, with ${copies} replicas`, async () => {
-      await fill(await begin({ copies }));
+      await fill(await begin({ copies, strict: false }));
       void Promise.allSettled([on('a').remove('jobs')]);
       await nodes.cluster.until(() => inner('a').partitions.findMissing('jobs').length > 0);
       nodes.killAll();

@@ -52,12 +52,12 @@ interface Plan {
 const strictSettings = ([2, 3] as const).map((copies) => ({ copies, strict: true }));
 const allSettings = [...strictSettings, ...([1, 2, 3] as const).map((copies) => ({ copies, strict: false }))];
 const plans: readonly Plan[] = [
-  { name: 'single', nodes: 3, settings: { copies: 2 }, concurrentLosses: 1, keepsSequences: true },
-  { name: 'merging', nodes: 3, settings: { copies: 2 }, keepsSequences: false },
+  { name: 'single', nodes: 3, settings: { copies: 2, strict: false }, concurrentLosses: 1, keepsSequences: true },
+  { name: 'merging', nodes: 3, settings: { copies: 2, strict: false }, keepsSequences: false },
   { name: 'strict', nodes: 3, settings: { strict: true }, keepsSequences: true },
   { name: 'one of three', nodes: 3, concurrentLosses: 1, keepsSequences: true },
   { name: 'two of five', nodes: 5, concurrentLosses: 2, keepsSequences: true },
-  { name: 'three merging', nodes: 3, settings: { copies: 3 }, keepsSequences: false },
+  { name: 'three merging', nodes: 3, settings: { copies: 3, strict: false }, keepsSequences: false },
   { name: 'three strict', nodes: 3, keepsSequences: true },
   { name: 'strict changes', nodes: 5, changes: strictSettings, keepsSequences: true },
   { name: 'all changes', nodes: 3, settings: {}, changes: allSettings, keepsSequences: false },
@@ -165,8 +165,8 @@ class ReplicationRun {
       if (message.startsWith('this node is degraded')) this.#chaos.count('degraded');
     };
     const logger = { error: countLogMessage, warn: countLogMessage, info: countLogMessage, debug: () => undefined };
-    const nodeDefaults = this.#plan.settings === undefined && ({ copies: 3 } as const);
-    return { data: 'data', accounts: { edge: edgeKey }, logger, registry: this.#registry, ...nodeDefaults };
+    const copies = this.#plan.settings === undefined ? 3 : 1;
+    return { data: 'data', accounts: { edge: edgeKey }, logger, registry: this.#registry, copies };
   }
 
   /**

@@ -1,12 +1,13 @@
 import { pickRandom } from '../../../../src/base/random.ts';
 import type { EventStream } from '../../../../src/state/streams/api.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import type { SimOutcome, SimScenario } from '../../sim-scenario.ts';
 import { StreamChecker } from './stream-checker.ts';
 import { ChaosRun } from '../../chaos-run.ts';
 import { beginGrayFailure, grayFailures } from '../../gray-failures.ts';
 
 /**
- * Nodes define the same stream, append to it and share a consumer, while nodes and the network fail. Each side of a
+ * Nodes define the same unreplicated stream, append to it and share a consumer, while nodes and the network fail. Each side of a
  * partition may have its own leader of the stream. At the end there must be one leader, with every acknowledged record
  * exactly once, and each record must have been handled.
  */
@@ -56,7 +57,8 @@ class StreamRun {
     const count = (message: string): void => {
       if (message.startsWith(twoLeaders)) this.#run.count('twoLeaders');
     };
-    const options = { data: 'data', logger: { error: count, warn: count, info: count, debug: () => undefined } };
+    const logger = { error: count, warn: count, info: count, debug: () => undefined };
+    const options = { ...withReplication(names), copies: 1, logger } as const;
     await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, options));
   }
 
