@@ -192,7 +192,7 @@ groups:
         annotations:
           summary: A bridge has dropped messages. See scalebus bridge info.
       - alert: ScalebusRuleFails
-        expr: increase(scalebus_rule_events_total{event=~"failed|actionsFailed"}[5m]) > 0
+        expr: increase(scalebus_rule_events_total{event=~"failed|actionsFailed|retried"}[5m]) > 0
         for: 10m
         labels:
           severity: warning

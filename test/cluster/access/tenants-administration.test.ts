@@ -36,7 +36,7 @@ const openOperations = `
   files files/info files/read files/begin files/write files/finish files/abort files/remove files/sign
   readings readings/all readings/query readings/rows readings/write readings/remove readings/remove-range readings/move readings/histories timeline
   rollouts rollouts/status rollouts/devices rollouts/live rollouts/pause rollouts/resume rollouts/cancel rollouts/retry
-  rules rules/info rules/pause rules/live rules/diff rules/apply rules/try-history rules/fill alarms alarms/acknowledge alarms/clear
+  rules rules/info rules/pause rules/replay rules/live rules/diff rules/apply rules/try-history rules/fill alarms alarms/acknowledge alarms/clear
   alarms/mute alarms/unmute alarms/mutes alarms/receivers alarms/receivers/test`;
 
 describe('the administrators of tenants', () => {
@@ -141,6 +141,7 @@ describe('the administrators of tenants', () => {
   it('get the same error for an object of another tenant as for one that does not exist', async () => {
     for (const [address, field] of [
       ['rules/pause', 'name'],
+      ['rules/replay', 'alone'],
       ['streams/NAME/remove', 'none'],
       ['resources/delete', 'ids'],
     ] as const) {
@@ -148,7 +149,7 @@ describe('the administrators of tenants', () => {
       assert.deepEqual(foreign, missing);
       async function tryName(tenant: string): Promise<string> {
         const name = `tenant--${tenant}.${field === 'none' ? 'reports' : 'hot'}`;
-        const body = { name: { name, paused: true }, ids: { ids: [`rule/${name}`] }, none: {} }[field];
+        const body = { name: { name, paused: true }, alone: { name }, ids: { ids: [`rule/${name}`] }, none: {} }[field];
         return JSON.stringify(await site.ask(acme, address.replace('NAME', name), body)).replaceAll(tenant, '');
       }
     }

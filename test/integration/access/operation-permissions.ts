@@ -164,6 +164,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
   'view rules': ['GET /api/rules', 'GET /api/rules/info', 'GET /api/rules/live', 'GET /api/alarms/receivers'],
   'manage rules': [
     'POST /api/rules/pause',
+    'POST /api/rules/replay',
     'POST /api/alarms/receivers/test',
     'POST /api/rules/check',
     'POST /api/rules/try',
@@ -199,7 +200,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   mqtt: 'changedAccounts clients endSession kick load move rebalance removeRetained',
   'mqtt-deny': 'allow deny list merge read',
   bridges: 'info list pause replay resume skip',
-  rules: 'check pause try',
+  rules: 'check pause replay try',
   operations: 'addVoter beginBackup condition drain endBackup readBackup removeVoter resumeWrites',
 };
 

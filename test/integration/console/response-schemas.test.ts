@@ -94,6 +94,7 @@ describe('the OpenAPI document', function document() {
     await check('alarms/mutes', undefined, /warm/);
     const [mute] = await client.json<{ id: string }[]>('alarms/mutes');
     await check('alarms/unmute', { id: mute?.id });
+    await check('rules/replay', { name: 'warm' }, /replayed/);
     await check('rules/pause', { name: 'warm', paused: true });
     await until('bridges', '/***');
     for (const path of ['bridges', 'bridges/info?name=hook']) await check(path);

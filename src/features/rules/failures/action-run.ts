@@ -82,7 +82,7 @@ export class ActionRun {
     this.releaseSlot?.();
   }
 
-  /** Resolves when the run has ended, and the write of its dead letter has begun. Call it only from one of its steps. */
+  /** Resolves when the run has ended, and the write of its dead letter has begun. Only its steps may call it. */
   whenEnded(): Promise<void> {
     return (this.#ended ??= new Pending()).promise;
   }

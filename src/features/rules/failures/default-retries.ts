@@ -67,7 +67,7 @@ const urgentRetryWindowMs = 10_000;
 const detachedMax = 10_000;
 /** Estimated heap size of the promises and the timer of a waiting action. */
 const waitingBytes = 2000;
-/** Fill of a tenant's memory for steps up to which actions detach. From one half on, its other rules would slow down. */
+/** Fill of a tenant's memory for steps up to which actions detach. At 0.5, its other rules slow down. */
 const tenantFillMax = 0.25;
 /** Concurrent retries of one step, so that a server that recovers does not get all waiting requests together. */
 const concurrentRetriesMax = 64;
@@ -300,14 +300,14 @@ export class DefaultRetries {
       {
         kind: 'stopped',
         subject: `retries of rule ${this.#rule}`,
-        message: `An action keeps failing. It is retried, and becomes a dead letter in the end. Waiting: ${this.#waiting.size}.`,
+        message: `An action keeps failing. It is retried, and then becomes a dead letter. Waiting: ${this.#waiting.size}.`,
         remedy: `Read the last error with \`scalebus rule info ${this.#rule}\`, and correct the rule or its server.`,
       },
     ];
   }
 }
 
-/** The messages of a stateful rule have an `output`, and are ordered by their key. Others are ordered by their topic. */
+/** The messages of a stateful rule have an `output`, and are ordered by key. Others are ordered by topic. */
 function toLaneKey({ mark }: RetriedStep, message: RuleMessage): string {
   return `${mark} ${message.output === undefined ? message.topic : stateKeyOf(message)}`;
 }

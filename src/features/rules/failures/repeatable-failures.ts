@@ -22,7 +22,7 @@ export function findRepeatable(step: RuleStep): IsRepeatable | undefined {
   return step === call || step === set || step === stream || step === bridge ? hasNotRun : undefined;
 }
 
-/** True if the target would have failed any message. After a timeout or a status of 500, the message may be the cause. */
+/** True if the target would have failed any message. After a timeout or a 500, the message may be the cause. */
 export function isOutage(error: ClusterError): boolean {
   const status = readField(error.details, 'status');
   return status === undefined ? error.code !== 'deadline-exceeded' : outageStatuses.has(status);

@@ -83,7 +83,7 @@ describe('the dead letters of a rule', () => {
     assert.deepEqual([out.stats.received, device.stats.received], [1, 0]);
   });
 
-  it('include a wrong expression and a missing stream, which are stored before the report is acknowledged', async () => {
+  it('include a wrong expression and a missing stream, before their report is acknowledged', async () => {
     await site.apply("to: '/out/{value + 1}', stream: later");
     await site.send('x', 'text', 0);
     assert.deepEqual((await site.letters()).map(({ headers }) => headers['dead-letter-step']).toSorted(), [
