@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib';
 import { addressToText } from '../base/address.ts';
 import { adaptLogger } from '../io/nodejs/choose-logger.ts';
-import { ClusterError } from '../base/errors.ts';
+import { ClusterError, readField } from '../base/errors.ts';
 import type { WireVersions } from '../base/limits.ts';
 import { completeLogger, silentLogger } from '../base/logger.ts';
 import type { Random } from '../base/random.ts';
@@ -198,11 +198,13 @@ export class SimCluster {
     await this.simulator.runUntil(() => false, durationMs);
   }
 
-  #chooseRegistry(candidates: readonly string[], options: NodeOptions): Pick<NodeOptions, 'registry'> {
+  #chooseRegistry(candidates: readonly string[], options: NodeOptions): Pick<NodeOptions, 'registry' | 'copies'> {
     // An edge is a cluster of its own, even if it has the label of its hub.
     const cluster = options.label ?? (options.edge === undefined ? '' : `edge ${candidates[0]}`);
     if (options.registry !== undefined) this.#defaultVoters.set(cluster, []);
     if (!hasDataOption(options)) return {};
+    // Another store, such as a `MemoryRegistry`, has no voters from which the replicas could follow.
+    if (readField(options.registry, 'connect') !== undefined) return { copies: 1 };
     const addresses = candidates.map((host) => addressToText({ host, port: simPort }));
     const voters = this.#defaultVoters.getOrInsert(cluster, addresses);
     return voters.length === 0 ? {} : { registry: { voters } };

@@ -210,7 +210,7 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
     return cluster;
   },
   link: async (see) => {
-    const plant = await Plant.of(Object.fromEntries(three.map((name) => [name, measured({ copies: 1 })])));
+    const plant = await Plant.of({ a: measured(), b: measured(), c: measured() });
     plant.network.faults.cut('b', 'c');
     plant.network.faults.cut('c', 'b');
     await see(plant, /link from . to .*goes through node a/);

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { countVoters, resolveRegistry } from '../../../src/state/registry/options.ts';
 import { resolveNodeConfig } from '../../../src/cli/node-config.ts';
 import { initProject } from '../../../src/cli/project/init-project.ts';
 import { findNodeFiles } from '../../../src/cli/project/project-layout.ts';
@@ -117,7 +118,7 @@ describe('scalebus init', () => {
         );
         assert.equal(node.key, read('secrets/cluster-key').trim());
         assert.equal(node.dataKeyFile, join(folder, 'secrets/data-key'));
-        assert.equal(node.copies, count);
+        assert.equal(countVoters(resolveRegistry(node.registry)), count === 3 ? 3 : 0);
         // With the usual time, the fastest of three nodes warns that it is alone.
         assert.equal(node.joinTimeoutMs, count === 3 ? 30_000 : undefined);
       }

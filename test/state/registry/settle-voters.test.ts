@@ -3,6 +3,7 @@ import { ClusterError } from '../../../src/base/errors.ts';
 import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.ts';
 import { replicationOptionOf } from '../../../src/host/replication-factor.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 /** `registry: false` keeps the simulated cluster from naming voters. */
@@ -77,6 +78,14 @@ describe('the voters and replicas of a node with a data directory', () => {
     const cluster = new SimCluster(7, ['a', 'b']);
     await cluster.settle(cluster.start('a', { data: '/data', registry: true }));
     assert.equal(replicationOptionOf(await cluster.settle(cluster.start('b', withoutVoters))), 1);
+  });
+
+  it('refuses a second data directory at an external registry, until it has the option copies', async () => {
+    const cluster = new SimCluster(10, ['a', 'b']);
+    const options = { data: '/data', registry: { backend: new MemoryRegistry(cluster.simulator) } };
+    assert.equal(replicationOptionOf(await cluster.settle(cluster.start('a', options))), 1);
+    await assert.rejects(cluster.settle(cluster.start('b', options)), isRefusal(/Add `copies: 3`/));
+    assert.equal(replicationOptionOf(await cluster.settle(cluster.start('b', { ...options, copies: 2 }))), 2);
   });
 
   it('grows from its own voter to three, also at another address', async () => {

@@ -22,8 +22,7 @@ export class Plant extends SimCluster {
   }
 
   add(name: string, options: NodeOptions = {}): Promise<ClusterNode> {
-    const replicas: NodeOptions = options.data === undefined ? {} : { copies: 1 };
-    return this.settle(this.start(name, { registry: this.registry, ...replicas, ...options }));
+    return this.settle(this.start(name, { registry: this.registry, ...options }));
   }
 
   commit(...documents: readonly string[]): Promise<ResourceCommit> {
