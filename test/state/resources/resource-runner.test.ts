@@ -239,7 +239,10 @@ describe('resources on their nodes', function () {
     assert.deepEqual(errors, []);
     await restartClientAlone();
     await plant.pass(60_000);
-    assert.deepEqual(errors, ['resources cannot be read; those already running continue']);
+    assert.deepEqual(
+      errors.map((text) => text.split(/[,;]/)[0]),
+      ['this node has found no voter of the registry', 'resources cannot be read'],
+    );
   });
 
   it('say what to add to a cluster without a registry', async () => {

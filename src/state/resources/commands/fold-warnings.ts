@@ -36,8 +36,8 @@ const needsDisk = 'voter |(the \\S+ of )?(stream|history|bridge|rule) ';
 const silentVoter = /^voter \S+:\d+$/;
 /** The warning about secrets that waits only for the listed nodes, which have no link. */
 const unlinkedNodes = /^it is not known whether they are encrypted with the data key \w+ on (.+)$/;
-/** The warning that fewer nodes run than the option `copies` asks for, with that number and their names. */
-const tooFewNodes = /^It asks for (\d+) replicas, but the only nodes that run with a data directory are: (.+)\.$/;
+/** The warning that fewer nodes run than the data should have replicas, with that number and their names. */
+const tooFewNodes = / (\d+) replicas, but the only nodes that run with a data directory are: (.+)\.$/;
 /** The warning about a voter that responds, but not at its address. */
 const undialableVoter = /^It votes over a connection that it has opened/;
 

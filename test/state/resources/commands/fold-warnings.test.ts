@@ -50,8 +50,8 @@ function unreachable(node: string): NodeReport {
 const starved: Warning = ['at-risk', 'node a'];
 const runsOnly = (nodeNames: string): Warning => [
   'at-risk',
-  'option copies',
-  `It asks for 3 replicas, but the only nodes that run with a data directory are: ${nodeNames}.`,
+  'number of replicas',
+  `The data should have 3 replicas, but the only nodes that run with a data directory are: ${nodeNames}.`,
 ];
 /** The warning about the voter `c:7700` among three. */
 function voterWarning(reachability: Reachability): Warning {
@@ -141,7 +141,7 @@ describe('the text of status', () => {
       assert.match(text, /^node a at-risk: Node a is starved.*\n {2}Reserve a core/);
       assert.doesNotMatch(text, /Start the missing node|lost their link|it is served at a$/m);
     }
-    assert.match(diagnosed.join('\n'), /\n {4}option copies at-risk/);
+    assert.match(diagnosed.join('\n'), /\n {4}number of replicas at-risk/);
   }).timeout(60_000);
 
   it('folds what follows from a degraded node that cannot be reached', () => {

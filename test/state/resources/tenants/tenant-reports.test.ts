@@ -18,7 +18,10 @@ const readToday = async (): Promise<UsageRow> => must((await read<UsageReport>(a
 
 async function restart(name: string): Promise<void> {
   const { plant } = site;
-  await startBrokers(plant, await site.loading(plant.start(name, { registry: plant.registry, data: 'data' })));
+  await startBrokers(
+    plant,
+    await site.loading(plant.start(name, { registry: plant.registry, data: 'data', copies: 1 })),
+  );
   await plant.pass(8000);
 }
 
