@@ -2,10 +2,12 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { firstValueFrom } from 'rxjs';
 import { createProgram } from '../../src/cli/commands.ts';
 import { createNode } from '../../src/node/create-node.ts';
 import { checkRules, startRules } from '../../src/features/rules/node-rules.ts';
 import { readNamedBlock } from '../docs/snippets.ts';
+import { startWebServer } from '../features/rules/steps/outside-servers.ts';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.ts';
 
 const rule =
@@ -213,6 +215,27 @@ export const steps = {
       assert.match(await run(3, 'tap', 'cold', ...at), /there is no rule cold/);
     } finally {
       clearInterval(reports);
+      await node.stop();
+    }
+  });
+
+  it('replays the dead letters of a rule, and fails while its action does @slow', async () => {
+    const node = createNode({ name: 'n', port: 0, seeds: [], logger: false, data: join(folder, 'data') });
+    const [web] = await Promise.all([startWebServer([400, 404]), node.start()]);
+    const replayLetters = (exitCode: number) => run(exitCode, 'replay', 'erp', '--node', node.address);
+    try {
+      await startRules(node, [save(`name: erp\nfrom: /in\nhttp: { url: 'http://${web.host}' }`)]);
+      node.bus.publish('/in', 7);
+      const letters = await node.streams.open('rule.erp.dead', { wait: '30s' });
+      await firstValueFrom(letters.read().toObservable());
+      assert.match(await replayLetters(1), /replayed: 0\nfailed again: 1\n.*stream read rule.erp.dead/);
+      assert.equal(await replayLetters(0), 'dead letters replayed: 1');
+      assert.deepEqual(
+        web.got.map(({ body }) => body),
+        ['7', '7', '7'],
+      );
+    } finally {
+      web.close();
       await node.stop();
     }
   });

@@ -67,7 +67,7 @@ describe('steps that call other servers', () => {
     assert.match(String(await run('http: { url: { env: RULE_TEST_NONE } }')), /RULE_TEST_NONE } has no text/);
     assert.equal(web.got.length, 2);
     statuses.push(0);
-    assert.match(String(await run(`http: { url: 'http://${web.host}', timeoutMs: 50 }`)), /within 50 ms/);
+    assert.match(String(await run(`http: { url: 'http://${web.host}', timeoutMs: 50 }, retry: 0`)), /within 50 ms/);
     statuses.length = 0;
   });
 
