@@ -4,17 +4,30 @@
  * The next release deletes this file, and the compiler then finds each use. It will not find the order of
  * registration in `serveHolder` of the devices, which is free from then on.
  */
+import { findConfiguredVoters } from './member-traits.ts';
+
+/**
+ * True for a peer of 0.4.0. Its data directory is of no use to a gateway without one, because it starts the device
+ * directory only for its own program.
+ */
+export function isPeerOf040(capabilities: Iterable<string>): boolean {
+  return findConfiguredVoters(capabilities) === undefined;
+}
 
 /** Tags of service instances, by service. */
 export const tagsFor040 = {
   devices: { 'removes-history': '', 'wanted-state': '' },
-  /** Only a node that logs the latest values announces this. */
   deviceHolder: { 'value-checkpoints': '' },
   streamAccess: { 'knows-history': '' },
   rules: { 'holds-events': '1' },
   sinks: { backlogs: '1' },
   resources: { 'reads-variables': 'yes', 'knows-tenants': 'yes', 'compares-before': 'yes', 'keeps-graces': 'yes' },
 } as const;
+
+/** False for the device directory of a 0.4.0 node without `copies`, which reads no latest values from backups. */
+export function readsValueBackups({ tags }: { readonly tags: Readonly<Record<string, string>> }): boolean {
+  return 'value-checkpoints' in tags;
+}
 
 /** Added to the request with which a member joins a consumer on another node. */
 export const consumerJoinFor040 = { takesTurns: true } as const;

@@ -97,7 +97,7 @@ export interface BusBypass {
    */
   redeliverToGroup(event: BusEvent, group: string, timeoutMs: number): Promise<ConfirmReport>;
   /**
-   * Returns the node whose member of a group would get an event now. `except` lists other nodes that must not be
+   * Returns the node whose member of a group would get an event now. `except` lists nodes that must not be
    * chosen.
    */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined;

@@ -84,8 +84,9 @@ export class GroupElection {
     key: string | undefined,
     excludedNodes?: ReadonlySet<string>,
   ): string | undefined {
-    const { delivery, outlet } = this.#deps;
-    const localGroup = findGroup(delivery.find(topic).match.own.groups, group);
+    const { delivery, outlet, self } = this.#deps;
+    const isExcluded = excludedNodes?.has(self.name) === true;
+    const localGroup = isExcluded ? undefined : findGroup(delivery.find(topic).match.own.groups, group);
     const remoteGroup = findGroup(outlet?.find(topic).groups ?? noGroups, group);
     return this.#chooseNode(localGroup, remoteGroup, { key: key ?? topic, version: undefined, excludedNodes });
   }

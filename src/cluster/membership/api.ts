@@ -109,6 +109,8 @@ export interface Membership {
    * that the others remove it. It refutes them afterwards. `isStalled` may read the membership, but must not change it.
    */
   deferRefutations?(isStalled: () => boolean): void;
+  /** Optional. True if the program has given seeds, and none has turned out to be this node. */
+  readonly hasOnlyOtherSeeds?: boolean;
   /** Changes this node's metadata, up to `memberMetadataBytesMax` bytes. Throws `too-large`. */
   updateMetadata(metadata: Uint8Array): void;
   /**

@@ -128,6 +128,11 @@ export class SwimMembership implements Membership {
     return this.#swim.view.findMember(name);
   }
 
+  get hasOnlyOtherSeeds(): boolean {
+    const { hasGuessedSeeds, seeds, address } = this.#options;
+    return !hasGuessedSeeds && !hasNoSeeds(seeds, address) && !this.#swim.isOwnSeed;
+  }
+
   /** True if a starting node waits for a link to this member, which holds for every other member that is alive. */
   isAwaited(member: Member): boolean {
     return member.status === 'alive' && member.name !== this.self.name;

@@ -88,9 +88,9 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
       busSubscribers &&
       new NoSubscriberCheck({ clock, busSubscribers, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
     // Controls how long a client's messages may wait to share a batch with others.
-    batching: deps.durablePublisher?.pace,
+    batching: { hurry: (sender) => deps.durablePublisher?.pace?.hurry(sender) },
     // A QoS 2 message of a persistent session is then acknowledged only after its job has published it.
-    qos2AwaitsSinks: deps.durablePublisher !== undefined,
+    qos2AwaitsSinks: () => deps.durablePublisher?.isDurable === true,
     observer: createDropObserver(reports),
     // A handler on the bus may fail for a message. An MQTT 5 client then gets an error code. It is not made to resend,
     // because a message that always fails would block all its later ones. MQTT 3 has no error codes, so `resends`

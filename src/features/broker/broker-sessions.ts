@@ -190,7 +190,7 @@ export class BrokerSessions {
     const openCommand = this.#byId.get(entry.connection)?.openCommand;
     if (openCommand === undefined) return;
     // Flush the client's messages that wait for a batch, so that the will does not overtake them.
-    this.#deps.batching?.hurry(openCommand.clientId);
+    this.#deps.batching.hurry(openCommand.clientId);
     this.#close(openCommand, entry.session.expiryMs, keepsWill);
     entry.end();
     // Publishes the events that the session has deferred, so that they precede `offline`.
@@ -415,7 +415,7 @@ export class BrokerSessions {
       const entry = resumed ?? new SessionEntry(this.#deps, openCommand, client, response);
       connection.entryOrNotices = entry;
       // Do not delay the first messages for batching: a client that connects once per message waits for each one.
-      this.#deps.batching?.hurry(openCommand.clientId);
+      this.#deps.batching.hurry(openCommand.clientId);
       this.#deps.events.publish('online', openCommand, { sessionPresent: entry.isSessionPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
     } else {

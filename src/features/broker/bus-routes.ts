@@ -165,7 +165,7 @@ export class BusRoutes {
     this.#receiverCorrection = 0;
     try {
       const { durablePublisher, confirm } = this.#deps;
-      if (durablePublisher !== undefined && this.#needsSinks(durablePublisher, message, busTopic)) {
+      if (durablePublisher?.isDurable === true && this.#needsSinks(durablePublisher, message, busTopic)) {
         const sinkOptions =
           id === undefined
             ? { lingers: mayLinger(durablePublisher, message), ...options }

@@ -24,7 +24,7 @@ import { type OpenListener, openListener } from './open-listener.ts';
 import { SharedDenyList } from './shared-deny-list.ts';
 import { WatchedFiles } from '../../io/nodejs/watched-files.ts';
 import { placementOf } from '../../state/placement/feature.ts';
-import { durablePublisherOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
 import { usageOf } from '../../host/node-usage.ts';
 import { UserQuotas } from './user-quotas.ts';
 import { brokerMetrics } from './broker-metrics.ts';
@@ -90,7 +90,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     otherNodes: otherNodesOf(node),
     copies: replicationFactorOf(node),
     hasDisk: parts.storage !== undefined,
-    durablePublisher: durablePublisherOf(node),
+    durablePublisher: nodeSinksOf(node),
     gate,
     users,
     devices: await openDevices(plan, users, (clientId) => createdBroker?.clientsById.get(clientId)),
@@ -117,7 +117,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   // Cleanup steps run in reverse order, so this closes the ports early in a stop. Clients and load balancers then
   // switch to another node.
   onStop(closePorts);
-  await broker.whenReady();
+  await Promise.all([broker.whenReady(), nodeSinksOf(node).prepareForClients()]);
   for (const [index, listener] of settings.listeners.entries()) {
     const owner = broker.withGate(must(gates[index], 'a gate for each listener'), listener.mountPoint);
     const open = await openListener(listener, { parts, settings, files, owner, logins: broker.logins, packetBytesMax });

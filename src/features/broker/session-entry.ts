@@ -57,9 +57,9 @@ export interface SessionDeps {
   /** Detects messages that nobody would receive, so that they skip routing. */
   readonly noSubscriberCheck: NoSubscriberCheck | undefined;
   /** True if the acknowledgement of a persistent session's QoS 2 message also waits for its sinks. */
-  readonly qos2AwaitsSinks: boolean;
+  readonly qos2AwaitsSinks: () => boolean;
   /** Decides whether a client's messages may wait briefly to be batched on their way to the sinks. */
-  readonly batching: SenderPace | undefined;
+  readonly batching: Pick<SenderPace, 'hurry'>;
   /** Publishes a client's message. `level` is the client's protocol level. */
   readonly publish: (message: Message, level: number) => Outcome;
   /** Passes a message of the shared subscription `shared` to a member whose client id is not in `tried`. */
@@ -263,7 +263,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
    * subscribers waits for their outcome.
    */
   flushBatch(): void {
-    this.#deps.batching?.hurry(this.session.clientId);
+    this.#deps.batching.hurry(this.session.clientId);
   }
 
   /**
@@ -346,7 +346,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   /** Waits for the sinks if that is configured. A code from 0x80 up is an MQTT failure, which needs no wait. */
   #awaitSinks(code: number): Outcome {
     const { cluster, qos2AwaitsSinks: awaitsJobs } = this.#deps;
-    if (code >= 0x80 || !awaitsJobs) return code;
+    if (code >= 0x80 || !awaitsJobs()) return code;
     return new Promise((resolve) => {
       cluster.receipts.wait(this.clientId, (isDone) => resolve(isDone ? code : codes.busy));
     });

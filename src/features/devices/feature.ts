@@ -11,7 +11,7 @@ import type { Devices } from './api.ts';
 import { devicesOf, devicesRef, loadDevices, secretPutsOf, desiredStateExtension } from './api/directory.ts';
 import { deviceServices } from './api/device-services.ts';
 import { toName } from './directory/device-name.ts';
-import { reencryptIdleRecords, serveIsolatedRecords } from './directory/idle-records.ts';
+import { reencryptIdleRecords, storeRecordsOfOthers } from './directory/idle-records.ts';
 import { removeDevice } from './remove-device.ts';
 
 /** The devices of the cluster: their directory, products, protocols and listeners. */
@@ -32,7 +32,7 @@ export const devices = defineFeature({
   api: (host) => createApi(host),
   onRunning: (host) => {
     reencryptIdleRecords(host, devicesOf(host));
-    serveIsolatedRecords(host, () => loadDevices(host));
+    storeRecordsOfOthers(host, () => loadDevices(host));
   },
 });
 

@@ -1,7 +1,7 @@
 /**
  * Assembles the device directory of a node, and connects it to membership, RPC and metrics. The directory has one
  * record for each device, with its registration, online state and latest values. The records are spread over the nodes
- * that run the directory.
+ * with a data directory, or in a cluster without any, over those that run the directory.
  *
  * This file registers two services. The devices service offers `node.devices` to tools. The holder service is for calls
  * between nodes, mostly to the holder of a device: the node to which the device is connected. A command for a device is
@@ -15,10 +15,11 @@ import { must } from '../../base/assert.ts';
 import { ValueLog } from './directory/backups/value-log.ts';
 import type { DirectoryContext } from './directory/directory-context.ts';
 import type { HistorySources } from './directory/device-history.ts';
+import { DirectoryRole } from './directory/directory-role.ts';
 import { DirectoryWire } from './directory/device-record.ts';
 import { holderContract, Holders } from './directory/holders.ts';
 import { EndedLogins } from './directory/ended-logins.ts';
-import { NodeDevices, type NodeDevicesDeps } from './directory/node-devices.ts';
+import { NodeDevices } from './directory/node-devices.ts';
 import { createDirectoryBudget } from './directory/directory-budget.ts';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.ts';
 import { replicationFactorOf } from '../../host/replication-factor.ts';
@@ -29,9 +30,10 @@ import { usageOf } from '../../host/node-usage.ts';
 import { loadHistory, removeDevice } from './remove-device.ts';
 import { devicesHandlers } from './devices-service.ts';
 import type { FeatureHost } from '../../host/feature.ts';
+import type { Placement, PlacementRole } from '../../state/placement/api.ts';
 import { placementOf } from '../../state/placement/feature.ts';
 import { streams } from '../../state/streams/feature.ts';
-import { durablePublisherOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
 import {
   bridgeHistory,
   deviceRevocationsOf,
@@ -91,16 +93,18 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     onPlainSecret: () => node.storage && dataKeys.warnOfPlainText(),
   };
   const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
-  const durable = await openValueLog(node, context, wire);
+  const { storage } = node;
+  // The log is read before the directory starts, so that the first reader gets the values from before a crash.
+  const disk = storage && { store: storage.state, log: await ValueLog.open(context, storage, wire) };
   checkUsable(node);
   const devices = new NodeDevices(context, {
-    placement,
+    openRole: (definition) => openRole(node, placement, definition),
     slots,
     usage: usageOf(node),
-    isStrict: replicationFactorOf(node) !== undefined,
     secrets,
     node,
-    durable,
+    disk,
+    durablePublisher: nodeSinksOf(node),
     findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
     wire,
     holders: new Holders(node),
@@ -135,18 +139,16 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
 }
 
 /**
- * Opens the value log, the on-disk backup of latest values, if replication is on. It is read before the directory
- * starts, so that the first reader gets the values from before a crash.
+ * The roles of the directory are strict, so that a slot never has two owners. The merge after a partition would drop
+ * one of two changes of an entry, and both owners would send the same queued command.
  */
-async function openValueLog(
+function openRole(
   node: FeatureHost,
-  context: DirectoryContext,
-  wire: DirectoryWire,
-): Promise<NodeDevicesDeps['durable']> {
-  const publisher = durablePublisherOf(node);
-  if (publisher === undefined) return undefined;
-  const storage = must(node.storage, 'the data folder that the option copies needs');
-  return { publisher, store: storage.state, log: await ValueLog.open(context, storage, wire) };
+  placement: Placement,
+  definition: PlacementRole & { readonly slots: number },
+): DirectoryRole {
+  const strict = replicationFactorOf(node) !== undefined;
+  return new DirectoryRole(node, placement, { ...definition, strict, delaysStartup: false });
 }
 
 /**
@@ -298,6 +300,6 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, revocationLog: End
       list: (input) => queries.listOwned({ ...input, query: deviceFilterFrom040(input.query) }),
       count: (filter) => queries.countOwned(deviceFilterFrom040(filter)),
     },
-    { id: 'node', tags: localDevices.outbox.backups === undefined ? {} : tagsFor040.deviceHolder },
+    { id: 'node', tags: tagsFor040.deviceHolder },
   );
 }

@@ -25,7 +25,7 @@ import { authorHeader, readCommitOptions, resourceService, toIds } from './api/r
 import { readResourceFiles } from './api/resource-files.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { registry as registryFeature } from '../registry/feature.ts';
-import { durablePublisherOf } from '../sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
 import { unlistDeleted } from './unlist-deleted.ts';
 import { boolean, fields, list, text } from '../../config/kinds.ts';
 import { read } from '../../config/read.ts';
@@ -115,8 +115,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   mirror.changes.add(refresh);
   // A device report is acknowledged only when every rule and bridge that selects it (its *sinks*) has it. So a deleted
   // rule or bridge must be removed from the list of sinks, or reports would wait for it forever.
-  const sinks = durablePublisherOf(node);
-  if (sinks !== undefined) unlistDeleted(mirror, sinks, missingFromNewRegistry);
+  unlistDeleted(mirror, nodeSinksOf(node), missingFromNewRegistry);
   connectEncryption(node, mirror, editor);
   startup.listen(refresh);
   runner.changes.add(() => updateMetrics(node, runner));

@@ -5,7 +5,7 @@
  *
  * Code that receives reports calls `keep`, and acknowledges by its outcome. A stream, rule or bridge *claims* its entry
  * in the list while it runs on a node. A *backlog* is a stream that stores the events of a stuck rule or bridge, so
- * that they can still be acknowledged. A node has *replication* if it has the option `copies`.
+ * that they can still be acknowledged.
  */
 import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.ts';
 import type { ClusterError } from '../../base/errors.ts';
@@ -17,6 +17,11 @@ import type { Partition } from '../../base/partition.ts';
  * A sink is waited for even while its node is down.
  */
 export interface DurablePublisher {
+  /**
+   * False while the cluster has no data directory. No topic has a sink then, and `keep` MUST NOT be called. It becomes
+   * true when a data node joins.
+   */
+  readonly isDurable: boolean;
   /**
    * Publishes an event on the bus, synchronously and once, and delivers it to each sink. Waits for unavailable sinks,
    * and preserves the order of calls meanwhile. Never rejects.
@@ -108,6 +113,8 @@ export type KeepOutcome =
 
 /** The durable publisher, with the additional methods that streams, bridges and rules use. */
 export interface Sinks extends DurablePublisher {
+  /** Resolves when `keep` knows the sinks, or after a few seconds. A node without data loads them on demand. */
+  awaitList(): Promise<void>;
   /** Registers a sink in the registry, or updates its entry. */
   claim(sink: SinkClaim): Claim;
   /**
@@ -134,8 +141,8 @@ export interface Sinks extends DurablePublisher {
   /** Returns false if the sink certainly does not exist. */
   mayBeListed(kind: SinkKind, name: string): boolean;
   /**
-   * Returns true while acknowledged events wait in the backlog of the sink with this id. Returns `undefined` if this
-   * node has replication and its list of sinks may be stale.
+   * Returns true while acknowledged events wait in the backlog of the sink with this id. Returns `undefined` if the
+   * list of sinks may be stale.
    */
   hasBacklog(id: string): boolean | undefined;
   /**
@@ -266,10 +273,10 @@ export interface SinkDirectory {
   readonly listed: ReadonlyMap<string, Sink>;
   /**
    * Returns the roles of a sink. Its nodes can run different versions of it, so this merges the entries of all nodes
-   * with replication, and the newest definition of each role wins. Returns `undefined` if there is no such node.
+   * with a data directory, and the newest definition of each role wins. Returns `undefined` if there is no such node.
    */
   rolesOf(id: string): readonly SinkRole[] | undefined;
-  /** Returns the nodes with replication that run a bridge or rule, including offline ones. */
+  /** Returns the nodes with a data directory that run a bridge or rule, including offline ones. */
   nodesOf(id: string): readonly string[];
   /**
    * Calls the listener after each change. For a deleted sink it passes the id, either before or after `listed` reflects

@@ -12,11 +12,6 @@ import type { OnDelivered } from './sink-queue.ts';
 export interface ListLeaseDeps {
   readonly host: FeatureHost;
   readonly list: SinkList;
-  /**
-   * Whether this node has replication. Without it, the node acknowledges nothing through sinks, and never reports an
-   * outage.
-   */
-  readonly isReplicated: boolean;
   readonly onRenewed: () => void;
 }
 
@@ -97,8 +92,8 @@ export class ListLease {
 
   /** Updates the state, and settles the reports that no longer need to wait. */
   tick(): void {
-    const { host, isReplicated } = this.#deps;
-    if (isReplicated) this.#updateState();
+    const { host } = this.#deps;
+    this.#updateState();
     this.#settleWaitingReports(this.#state.kind === 'outage' ? Infinity : host.environment.clock.now());
   }
 

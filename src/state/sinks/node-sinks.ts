@@ -28,9 +28,8 @@
  * ## The states
  *
  * - The node is `created`, `running` or `stopped`; see `Phase`.
- * - It runs with replication (the option `copies`), or is _plain_. A plain node acknowledges nothing this way. If it
- *   has a data directory and another member has replication, it still registers its rules and bridges and receives
- *   events for them, so that a cluster can turn replication on node by node.
+ * - A node with a data directory runs from its start. One without it runs once it uses sinks and the cluster has a data
+ *   node; see `ClusterData`. While the cluster certainly has none, it is not _durable_, and no topic has a sink.
  * - Its lease on the list is `valid`, `expired` or in an `outage`. While it is expired, reports still go to the known
  *   sinks, but their acknowledgement waits for the renewal. In an outage they get `retry`; see `ListLease`.
  * - A rule or bridge gets its events directly or, while it is stuck, through a _backlog_: a stream that stores them for
@@ -46,12 +45,12 @@ import { assert } from '../../base/assert.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
 import { onGrid } from '../../base/time/grid.ts';
-import { sleep } from '../../base/time/waiting.ts';
+import { sleep, waitUntil } from '../../base/time/waiting.ts';
 import type { PublishOptions } from '../../cluster/bus/api.ts';
 import { healthOf } from '../../host/node-health.ts';
-import { replicationOptionOf } from '../../host/replication-factor.ts';
+import { hasDataOption } from '../../host/replication-factor.ts';
 import { dataOwnersOf } from '../../host/data-owners.ts';
-import type { FeatureHost } from '../../host/feature.ts';
+import type { FeatureHost, FeatureRef } from '../../host/feature.ts';
 import { addReadinessCheck } from '../../host/readiness.ts';
 import { tagsFor040 } from '../../host/upgrade-from-0.4.ts';
 import { bytesToHex } from '../../io/storage/machine/log-id.ts';
@@ -73,7 +72,8 @@ import type {
   Sinks,
   TopicMemo,
 } from './api.ts';
-import { explainStuckSink, findAwaitedWarning } from './sink-warnings.ts';
+import { type ClusterData, clusterDataOf } from './api/cluster-data.ts';
+import { explainStuckSink, findAwaitedWarning, unreachedWarning } from './sink-warnings.ts';
 import { Backlogs } from './backlogs.ts';
 import { EventIds } from './event-ids.ts';
 import { ListLease } from './list-lease.ts';
@@ -90,7 +90,7 @@ import { type SinksClient, sinksContract } from './sinks-contract.ts';
 /**
  * The lifecycle of `NodeSinks`.
  *
- * - `created`: other features can already claim sinks. A node without replication may stay in this phase forever.
+ * - `created`: other features can already claim sinks. A node without a data directory may stay here forever.
  * - `running`: the node watches the list, and receives events from other nodes.
  * - `stopped`: waiting and new events get `retry`. The sinks of this node stay registered, so other nodes keep waiting
  *   for them.
@@ -107,15 +107,16 @@ const tickMs = 250;
  * entry with the same name counts as a new sink, which a program has started through the API.
  */
 const deletionMemoryMs = 600_000;
+/** This feature, and the one through which it appends. They import this file, so it knows only their names. */
+const neededFeatures: readonly FeatureRef<unknown, unknown>[] = [{ name: 'takers' }, { name: 'streams' }];
 
 /**
  * The facade that other features use. It wires up, starts and stops the parts. `Sinks` and `SinkDirectory` document its
  * methods.
  */
 export class NodeSinks implements Sinks, SinkDirectory {
-  readonly pace: SenderPace;
   readonly #host: FeatureHost;
-  readonly #isReplicated: boolean;
+  readonly #clusterData: ClusterData;
   readonly #list: SinkList;
   readonly #lease: ListLease;
   readonly #ownSinks: OwnSinks;
@@ -127,10 +128,13 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #changes = new Listeners<string | undefined>();
   readonly #cleanups: Unlisten[] = [];
   #phase: Phase = { kind: 'created' };
+  /** False until a node without a data directory first uses sinks. Until then, it does not poll the registry. */
+  #isUsed: boolean;
   /** The streams and backlogs of the cluster. `undefined` until the feature `streams` calls `serveStreams`. */
   #streamAccess: StreamAccess | undefined;
   /** The list of sinks on disk. `undefined` on a node without a data directory. */
   #store: SinkListStore | undefined;
+  #showsOutages = false;
   /** Clears the warning about _awaited_ sinks: those of a lost registry that have not been started again. */
   #clearAwaitedWarning: (() => void) | undefined;
 
@@ -139,23 +143,25 @@ export class NodeSinks implements Sinks, SinkDirectory {
     // A salt is a random string that identifies a registry. Event ids use one to identify this start of the node.
     const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
     const deps = { registry: (): Registry => host.api(registry), clock, logger };
-    const isReplicated = replicationOptionOf(host) !== undefined;
+    const hasData = hasDataOption(host.options);
     const eventIds = new EventIds(newSalt(), secrets);
     const list = new SinkList({ ...deps, changed: () => this.#onListChanged() });
     this.#host = host;
-    this.#isReplicated = isReplicated;
+    this.#clusterData = clusterDataOf(host);
+    this.#isUsed = hasData;
     this.#list = list;
     this.#ownSinks = new OwnSinks({
       ...deps,
       self: host.name,
-      isUnreplicated: !isReplicated,
+      isPlain: !hasData,
+      isMember: this.#isMember,
       list,
       newSalt,
       waitForAllNodes: () => this.#waitForAllNodes(),
       isRemoved: (stream, id) => this.#streamAccess?.streams.isRemoved(stream, id) === true,
     });
     const onRenewed = (): void => (this.#phase.kind === 'stopped' ? undefined : this.#ownSinks.sync());
-    this.#lease = new ListLease({ host, list, isReplicated, onRenewed });
+    this.#lease = new ListLease({ host, list, onRenewed });
     this.#receiver = new SinkReceiver({ self: host.name, clock, logger, localSinks: this.#ownSinks });
     this.#sender = new SinkSender({
       host,
@@ -177,7 +183,6 @@ export class NodeSinks implements Sinks, SinkDirectory {
       sender: this.#sender,
       findStopError,
     });
-    this.pace = this.#publisher.linger;
   }
 
   start(): void {
@@ -194,12 +199,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       { id: 'node', tags: tagsFor040.sinks },
     );
     this.#loadSavedList();
-    if (this.#isReplicated) {
-      const outage = 'registry: it does not answer, so this node acknowledges no reports';
-      this.#cleanups.push(
-        addReadinessCheck(this.#host.startup, () => (this.#lease.refusesReports ? outage : undefined)),
-      );
-    }
+    if (this.#host.storage !== undefined) this.#showOutages();
     this.#cleanups.push(onGrid(environment.clock, tickMs, () => this.#tick()));
     const registryApi = this.#host.api(registry);
     // A watch that starts before this node has discovered the voters would fail permanently.
@@ -213,9 +213,31 @@ export class NodeSinks implements Sinks, SinkDirectory {
         ),
       );
     });
-    // A node without replication starts to register its sinks only now.
-    this.#ownSinks.startRegistering();
     this.#tick();
+  }
+
+  /**
+   * Called by a gateway or broker before it accepts clients, so that their first reports are not refused. It does
+   * nothing on a node with a data directory, which has done the same during its start.
+   */
+  async prepareForClients(): Promise<void> {
+    if (this.#host.storage !== undefined) return;
+    this.#showOutages();
+    await this.awaitList();
+  }
+
+  async awaitList(): Promise<void> {
+    const { environment, clusterParts, stopRequested } = this.#host;
+    const data = this.#clusterData;
+    this.#use();
+    // A node that has reached nobody does not wait, because its program may start the others afterwards.
+    const isDone = (): boolean =>
+      this.#list.isLoaded ||
+      !data.isExpected ||
+      stopRequested.cancelled ||
+      clusterParts.membership.members().length <= 1;
+    const sources = [this, data, stopRequested].map((source) => (check: () => void) => source.listen(check));
+    await waitUntil(environment.clock, leaseMs, isDone, ...sources);
   }
 
   serveStreams(streams: ServedStreams): void {
@@ -253,19 +275,31 @@ export class NodeSinks implements Sinks, SinkDirectory {
 
   // Publishing
 
+  get isDurable(): boolean {
+    return this.#clusterData.isExpected;
+  }
+
+  get pace(): SenderPace | undefined {
+    return this.isDurable ? this.#publisher.linger : undefined;
+  }
+
   get revision(): number | undefined {
+    // A loaded list with a sink has a count above 0.
+    if (!this.isDurable) return 0;
     return this.#list.isFresh ? this.#list.changeCount : undefined;
   }
 
   isNeeded(topic: string, memo?: TopicMemo): boolean {
-    return this.#publisher.isNeeded(topic, memo);
+    return this.isDurable && this.#publisher.isNeeded(topic, memo);
   }
 
   keep(topic: string, value: unknown, options?: KeepOptions): Promise<KeepOutcome> {
+    this.#use();
     return this.#publisher.keep(topic, value, options);
   }
 
   keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): DurableOutput {
+    this.#use();
     return this.#publisher.keepOutput(topic, value, options);
   }
 
@@ -273,19 +307,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#publisher.withReports(run, lingers);
   }
 
-  /** Calls the listener when a node with replication becomes unready, because the registry does not respond. */
+  /** Calls the listener when this node becomes unready, because the registry does not respond. */
   onOutage(listener: () => void): Unlisten {
     return this.#lease.outages.add(listener);
   }
 
   // Reading the list
-
-  /**
-   * The ids of this node's sinks that are not in the registry, because neither this node nor a peer has replication.
-   */
-  get unlisted(): readonly string[] {
-    return this.#ownSinks.unlisted;
-  }
 
   get listed(): ReadonlyMap<string, Sink> {
     return this.#list.newest;
@@ -311,12 +338,13 @@ export class NodeSinks implements Sinks, SinkDirectory {
 
   hasBacklog(id: string): boolean | undefined {
     // With a stale list, the absence of a backlog is uncertain, which gives `undefined`.
-    return this.#list.backlogs.has(id) || (!this.#isReplicated || this.#list.isFresh ? false : undefined);
+    return this.#list.backlogs.has(id) || (!this.isDurable || this.#list.isFresh ? false : undefined);
   }
 
   // Changing the list
 
   claim(sink: SinkClaim): Claim {
+    this.#use();
     return this.#ownSinks.claim(sink);
   }
 
@@ -364,6 +392,40 @@ export class NodeSinks implements Sinks, SinkDirectory {
       others.map(async ({ node }) => client?.refresh(undefined, { node, timeoutMs: leaseMs })),
     );
     if (results.some(({ status }) => status === 'rejected')) await sleep(clock, Math.max(0, untilMs - clock.now()));
+  }
+
+  // Starting on a node without a data directory
+
+  #use(): void {
+    if (this.#isUsed) return;
+    this.#isUsed = true;
+    this.#clusterData.listen(() => this.#followClusterData());
+    this.#followClusterData();
+  }
+
+  #followClusterData(): void {
+    const host = this.#host;
+    const { state } = this.#clusterData;
+    if (state === 'absent') this.#publisher.publishEarlyOutputs();
+    if (state !== 'present') return;
+    this.#ownSinks.startRegistering();
+    Promise.all(neededFeatures.map((feature) => host.use(feature))).catch((error: unknown) => {
+      const level = host.stopRequested.cancelled ? 'debug' : 'error';
+      host.environment.logger[level]('this node cannot deliver reports, and acknowledges none', { error });
+    });
+  }
+
+  /**
+   * A node that has not reached its seeds stays ready, and only warns. Its seed may be a DNS name that lists only the
+   * ready nodes of a cluster without data.
+   */
+  #showOutages(): void {
+    if (this.#showsOutages) return;
+    this.#showsOutages = true;
+    const outage = 'registry: it does not answer, so this node acknowledges no reports';
+    const findOutage = () => (this.#clusterData.state === 'present' && this.#lease.refusesReports ? outage : undefined);
+    this.#cleanups.push(addReadinessCheck(this.#host.startup, findOutage));
+    healthOf(this.#host).addCheck(() => (this.#clusterData.state === 'unknown' ? [unreachedWarning] : []), 'replicas');
   }
 
   // Watching the registry

@@ -21,8 +21,9 @@ import { type SinkSnapshot, leaseMs, type SinkList } from './sink-list.ts';
 
 export interface OwnSinksDeps {
   readonly self: string;
-  /** True if this node runs without replication. It then writes nothing until `startRegistering` is called. */
-  readonly isUnreplicated: boolean;
+  /** True if this node has no data directory. It then writes nothing until `startRegistering` is called. */
+  readonly isPlain: boolean;
+  readonly isMember: (node: string) => boolean;
   readonly registry: () => Pick<Registry, 'commit' | 'list'>;
   /**
    * This node's cache of the registry's list of sinks. If the registry was lost and recreated, `list.earlier` has the
@@ -85,7 +86,7 @@ interface PendingRemoval {
  * crash, so that reports keep waiting for the sink.
  *
  * Claims and removals are recorded in memory, and written in rounds, one round at a time. If a round fails, a later
- * `sync` retries it. A node without replication writes nothing until `startRegistering` is called.
+ * `sync` retries it. A node without a data directory writes nothing until `startRegistering` is called.
  *
  * A registry that was lost and recreated lists no sinks, so reports would be acknowledged without them. A node
  * recognizes such a registry by its different *salt*, the random value of the list's root key. It then *carries over*
@@ -127,17 +128,12 @@ export class OwnSinks {
   #isSyncing = false;
   /** If true, the next round compares all entries. Otherwise it checks only the sinks that were claimed or removed. */
   #needsFullSync = false;
-  /** True on a node without replication until `startRegistering` is called. Nothing is written meanwhile. */
+  /** True on a node without a data directory until `startRegistering` is called. Nothing is written meanwhile. */
   #isDormant: boolean;
 
   constructor(deps: OwnSinksDeps) {
     this.#deps = deps;
-    this.#isDormant = deps.isUnreplicated;
-  }
-
-  /** The ids of the sinks that no node waits for, because this node has not started to register them. */
-  get unlisted(): readonly string[] {
-    return this.#isDormant ? [...this.#localSinks.keys()] : [];
+    this.#isDormant = deps.isPlain;
   }
 
   /** Starts writing to the registry, beginning with the sinks claimed so far. */
@@ -155,7 +151,7 @@ export class OwnSinks {
   /** Registers a sink that starts on this node, and returns the handle with which it stops. */
   claim(claim: SinkClaim): Claim {
     const id = sinkId(claim);
-    const { self: node, isUnreplicated: isPlain } = this.#deps;
+    const { self: node, isPlain } = this.#deps;
     const entry = claim.kind === 'stream' ? claim : { ...claim, node, isPlain: isPlain || undefined };
     const localSink = { claim, entry, path: entryToPath(entry) };
     this.#localSinks.set(id, localSink);
@@ -399,7 +395,18 @@ export class OwnSinks {
     const isTargeted =
       entry.isAwaited === true ? removal?.isDeliberate === true : removal?.isEverywhere === true || entry.node === self;
     const isRemovalDue = isTargeted && removal !== undefined && removal.dueMs <= clock.now();
-    return isRemovalDue || this.lostNodes.has(entry.node ?? '');
+    return isRemovalDue || this.lostNodes.has(entry.node ?? '') || this.#isSuperseded(entry);
+  }
+
+  /**
+   * True for the entry of a node without a data directory that is gone, if the sink is listed for this node. That node
+   * holds nothing, and often returns under another name, so its entries would accumulate.
+   */
+  #isSuperseded(entry: SinkEntry): boolean {
+    const { isMember, list } = this.#deps;
+    if (entry.isPlain !== true || isMember(entry.node ?? '')) return false;
+    const localSink = this.#localSinks.get(sinkId(entry));
+    return localSink !== undefined && list.entries.has(localSink.path);
   }
 
   /**

@@ -162,7 +162,7 @@ export class SinkList {
     return this.#bySink.get(id) ?? [];
   }
 
-  /** The entries of one sink on nodes with replication, the newest last. */
+  /** The entries of one sink on nodes with a data directory, the newest last. */
   replicatedEntriesOf(id: string): readonly SinkEntry[] {
     return Array.from(this.entriesOf(id), ([, entry]) => entry).filter(
       ({ isPlain, isAwaited }) => !isPlain && !isAwaited,

@@ -81,7 +81,7 @@ export class SinkPublisher {
   readonly #reportBeat: Beat;
   readonly #outputBeat: Beat;
   /** Resolved when the list is first loaded, or the node stops. Outputs that are published earlier wait for it. */
-  readonly #earlyOutputs = new Pending();
+  #earlyOutputs = new Pending();
 
   constructor(deps: SinkPublisherDeps) {
     const { clock } = deps.host.environment;
@@ -178,6 +178,12 @@ export class SinkPublisher {
   /** Releases the outputs that were published before the list was loaded. If the node has stopped, they fail. */
   releaseEarlyOutputs(): void {
     this.#earlyOutputs.resolve();
+  }
+
+  /** Releases the outputs that wait now, because the cluster has no data. If it gets some, later ones wait again. */
+  publishEarlyOutputs(): void {
+    this.#earlyOutputs.resolve();
+    this.#earlyOutputs = new Pending();
   }
 
   /** Runs a function together with the next batch of reports, so that its writes share that batch. */

@@ -208,20 +208,25 @@ export class SinkSender {
   #chooseNode(sink: GroupSink, topic: string, key: string | undefined): string | undefined {
     const { host, list, localSinks: own } = this.#deps;
     const id = list.idOf(sink);
-    const localSink = own.find(id);
+    // A node without a data directory (`isPlain`) stores less safely, so it qualifies only if no other kind is listed.
+    const localSink = host.storage !== undefined || this.#allowsPlain(id) ? own.find(id) : undefined;
     // A rule with state sets `isLocalFirst`. It forwards each event to the node that has the state of its key anyway,
     // so its instance on this node can take all events.
     if (localSink?.isLocalFirst === true) return host.name;
     for (let excluded: ReadonlySet<string> | undefined; ;) {
       const node = host.clusterParts.bus.bypass.findMember(sink.group, topic, key, excluded);
-      if (node === undefined || node === host.name) return localSink === undefined ? undefined : host.name;
-      // The bus knows the subscribers, but a node qualifies only if it is also in the list of sinks. One without
-      // replication (`isPlain`) stores less safely, so it qualifies only if no node with replication is listed.
-      // Otherwise ask the bus again without this node.
-      const entry = list.findEntry(id, node);
-      if (entry !== undefined && (entry.isPlain !== true || list.replicatedEntriesOf(id).length === 0)) return node;
+      if (node === undefined) return localSink === undefined ? undefined : host.name;
+      if (node === host.name && localSink !== undefined) return node;
+      // The bus knows the subscribers, but a node qualifies only if it is also in the list of sinks. Otherwise ask the
+      // bus again without this node.
+      const entry = node === host.name ? undefined : list.findEntry(id, node);
+      if (entry !== undefined && (entry.isPlain !== true || this.#allowsPlain(id))) return node;
       excluded = new Set(excluded).add(node);
     }
+  }
+
+  #allowsPlain(id: string): boolean {
+    return this.#deps.list.replicatedEntriesOf(id).length === 0;
   }
 
   #callNode(node: string, id: string, event: SinkEvent): Promise<unknown> {

@@ -64,3 +64,11 @@ function toRemedy(sink: SinkEntry): string {
     ? `Start its node. If that is gone for good, scalebus lose NAME lets another replica take over. Only if no replica is left, remove the stream, or delete its keys at ${path} with scalebus registry delete.`
     : `Start its node, or remove the ${kind}. If it is gone for good, delete its keys at ${path} with scalebus registry delete.`;
 }
+
+/** The warning of a gateway or broker without a data directory that does not know its cluster yet. */
+export const unreachedWarning: Concern = {
+  kind: 'stopped',
+  subject: 'reports of devices',
+  message: 'This node acknowledges none, because it has not reached its cluster, whose nodes may have to store them.',
+  remedy: 'Start the nodes that its seeds name, or repair the network. If it may run alone, add it to its own seeds.',
+};

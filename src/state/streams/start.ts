@@ -21,7 +21,7 @@ import { degradedNodesOf } from '../placement/api/degraded-nodes.ts';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.ts';
 import { placement } from '../placement/feature.ts';
 import { registry } from '../registry/feature.ts';
-import { durablePublisherOf, nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
 import { bytesToHex } from '../../io/storage/machine/log-id.ts';
 import { type StreamsExtension, streamsExtension } from './api/extension.ts';
 import { ReplicatedScheduler, schedulerRole } from './replicated-scheduler.ts';
@@ -110,7 +110,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
-  const sinks = durablePublisherOf(host);
+  const sinks = storage && nodeSinksOf(host);
   const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
   const removeLagSource = local && lagsOf(host).add(() => findStreamLags(local, clock));
   const stop = async (): Promise<void> => {
@@ -272,7 +272,7 @@ function createStreams(
     decoder,
     local,
     scheduler,
-    sinks: durablePublisherOf(host),
+    sinks: nodeSinksOf(host),
     contexts,
     metrics,
   });

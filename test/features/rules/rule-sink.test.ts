@@ -23,6 +23,8 @@ async function startRule(text: string, options: RuleRunnerOptions = {}): Promise
       ({ take } = claim);
       return { known: done, withdraw: done, release: () => undefined, handOver: () => undefined };
     },
+    isDurable: true,
+    awaitList: () => Promise.resolve(),
     keepOutput: () => ({ reached: 1, outcome: new Promise(() => undefined) }),
     keep: () => assert.fail(),
     hasBacklog: () => false,

@@ -39,6 +39,8 @@ export interface JoinerDeps {
  * increases.
  */
 export class Joiner {
+  /** True once a seed has turned out to be this node, under its own address or another one. */
+  isOwnSeed = false;
   readonly #deps: JoinerDeps;
   readonly #nameCheck: NameCheck;
   /** Random number in each `join` of this node. A `welcome` that does not echo it is ignored. */
@@ -77,6 +79,7 @@ export class Joiner {
     if (this.#phase !== 'joining' && this.#phase !== 'up') return;
     const { self } = this.#deps.parts;
     for (const address of addresses) {
+      this.isOwnSeed ||= address === self.life.address;
       if (address === self.life.address) continue;
       const join = { kind: 'join', nonce: this.#nonce, life: self.life, incarnation: self.incarnation } as const;
       this.#deps.outbox.sendPadded(address, [join], out);
@@ -101,6 +104,7 @@ export class Joiner {
     const { table } = this.#deps.parts;
     const { liveCount: count, hash } = table;
     const { name } = join.life;
+    this.isOwnSeed ||= join.nonce === this.#nonce && name === this.#deps.parts.self.life.name;
     const inTable = this.#phase === 'up' ? this.#findInTable(name) : this.#findInTableExceptSelf(name);
     const known = inTable ?? this.#findForgottenGeneration(join.life);
     // -1: the receiver has no slot (index) in the member table.

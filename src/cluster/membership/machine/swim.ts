@@ -64,6 +64,10 @@ export class SwimMachine {
     return this.#engine.joiner.phase;
   }
 
+  get isOwnSeed(): boolean {
+    return this.#engine.joiner.isOwnSeed;
+  }
+
   /** Read-only view of the members. */
   get view(): SwimView {
     return this.#engine.view;

@@ -21,7 +21,7 @@ import { checkRunning } from '../../../host/running-node.ts';
 import { hostOf, toBuiltInNode } from '../../../host/host-of.ts';
 import { requestDrainsOf } from '../../../host/node-modules.ts';
 import type { HostParts } from '../../../host/host-parts.ts';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 import type { Given } from '../../../config/field.ts';
 import { code, fields, having } from '../../../config/kinds.ts';
 import { read } from '../../../config/read.ts';
@@ -186,6 +186,7 @@ export async function openGateway(
   const { component: componentOrFactory, protocol = new JsonProtocol(), ...gatewayOptions } = options;
   const { parts, bus } = node;
   const devices = await loadDevices(node);
+  await nodeSinksOf(node).prepareForClients();
   const login: CheckLogin = async (deviceLogin, { remote }) => {
     const { device, secret, verify } = deviceLogin;
     const account = `${device.product}/${device.id}`;
@@ -210,7 +211,7 @@ export async function openGateway(
   const gateway = new Gateway(
     {
       bus,
-      durablePublisher: durablePublisherOf(node),
+      durablePublisher: nodeSinksOf(node),
       component,
       protocol,
       sessions,

@@ -6,7 +6,7 @@ import { topicSegment } from '../../../base/topic.ts';
 import { perNode } from '../../../host/host-of.ts';
 import { traceTopicHeader } from '../../../io/metrics/tracing.ts';
 import type { Sinks } from '../../../state/sinks/api.ts';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 
 /** A command or an alarm change to record in the device history. */
 export interface HistoryNote {
@@ -29,7 +29,7 @@ export interface HistoryNote {
 
 export interface NotesDeps {
   readonly bus: () => BusApi;
-  /** Publishes an event and waits until it is stored. Present only with replication. */
+  /** Publishes an event and waits until it is stored. */
   readonly durablePublisher: Sinks | undefined;
   readonly log: Pick<LimitedLog, 'warn'>;
   /** Returns true if other nodes may record a history that this node does not know about. */
@@ -89,10 +89,11 @@ export class HistoryNotes {
     const topic = `${busRootOf(findTenant(product))}/scalebus/history${devicePath}/${kind}`;
     const warn = (error: unknown): void => log.warn('the history is missing a command or an alarm', { topic, error });
     try {
-      if (durablePublisher === undefined) {
+      if (durablePublisher?.isDurable !== true) {
         bus().publish(topic, value, { headers: internalEventHeaders });
         return true;
       }
+      if (durablePublisher.revision === undefined) await durablePublisher.awaitList();
       // Both calls wait until the note is stored, which is the outcome `kept`. `keepOutput` also deduplicates by id.
       const outcome = await (id === undefined
         ? durablePublisher.keep(topic, value, { headers: internalEventHeaders })
@@ -112,7 +113,7 @@ export const historyNotesOf = perNode('notes for the history', (host) => {
   return new HistoryNotes({
     edge: typeof edge === 'string' ? edge : undefined,
     bus: () => host.bus,
-    durablePublisher: durablePublisherOf(host),
+    durablePublisher: nodeSinksOf(host),
     log: new LimitedLog(logger, clock),
     // A node without a data directory cannot have the `history` option, so it checks whether a peer runs the history
     // service.

@@ -3,11 +3,12 @@ import { ClusterError } from '../../../base/errors.ts';
 import { hashBytes, hashText } from '../../../base/hash.ts';
 import { findTenant } from '../../../base/tenant-names.ts';
 import { cautiousMs } from '../../../base/time/cautious-time.ts';
-import type { CallResult, OwnedCall, PlacedRole, RecordSide } from '../../../state/placement/api.ts';
+import type { CallResult, OwnedCall, RecordSide } from '../../../state/placement/api.ts';
 import type { DirectoryWire } from '../directory/device-record.ts';
 import type { DirectoryContext } from '../directory/directory-context.ts';
 import type { OwnerDeps } from '../directory/directory-owner.ts';
 import { forgetS } from '../directory/record-sweeper.ts';
+import type { DirectoryRole } from '../directory/directory-role.ts';
 import { Rounds } from '../directory/rounds.ts';
 import {
   applyDesiredChange,
@@ -77,7 +78,7 @@ const tombstoneBytesMax = 40;
 export class DesiredTable {
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
-  readonly #role: PlacedRole;
+  readonly #role: DirectoryRole;
   /** Notifies the nodes of a change, in case the caller that made it dies before doing so. */
   readonly #notifyLoop: Rounds;
   /** False while some node may not have been notified of the last change. */
@@ -96,11 +97,9 @@ export class DesiredTable {
     this.#context = context;
     this.#deps = deps;
     this.#notifyLoop = new Rounds(context, 500, async () => (this.#isNotified ? undefined : this.#notifyNodes()));
-    this.#role = deps.placement.join({
+    this.#role = deps.openRole({
       name: desiredRole,
       slots: 1,
-      strict: deps.isStrict,
-      delaysStartup: false,
       handle: (call) => this.#handle(call),
       merge: (_target, sides, dropped) => this.#merge(sides, dropped),
       loaded: () => this.#scheduleNotify(),
@@ -113,14 +112,13 @@ export class DesiredTable {
     kind: Kind,
     input: TableCalls[Kind][0],
   ): Promise<TableCalls[Kind][1]> {
-    const { placement, wire } = this.#deps;
+    const { wire } = this.#deps;
     // Every call is idempotent.
-    return wire.decode(
-      await placement.call({ role: desiredRole, key, body: wire.encode([kind, input]), repeat: true }),
-    );
+    return wire.decode(await this.#role.call(key, wire.encode([kind, input])));
   }
 
   stop(): void {
+    this.#role.stop();
     this.#notifyLoop.stop();
   }
 
@@ -215,7 +213,7 @@ export class DesiredTable {
       throw new ClusterError('overloaded', 'the cluster cannot store more desired values of tenants');
     }
     // Placement cannot roll a change back, so check beforehand that no replica's store is full.
-    const error = this.#role.findRoomFault?.(0);
+    const error = this.#role.findRoomFault(0);
     if (error !== undefined) throw error;
   }
 

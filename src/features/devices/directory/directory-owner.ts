@@ -4,7 +4,7 @@ import type { Secrets } from '../../../base/secrets.ts';
 import { deviceChangeFrom040, deviceFilterFrom040 } from '../../../host/upgrade-from-0.4.ts';
 import type { DeviceEntry } from '../api.ts';
 import { applyClaim, type Claim, isEndedByCluster, judgeClaim } from '../machine/presence.ts';
-import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.ts';
+import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.ts';
 import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.ts';
 import { type Activity, findLastConnection, mergeActivity, noActivity, withoutGrowth } from './activity.ts';
 import { AwaitedDevices } from './awaited-devices.ts';
@@ -16,6 +16,7 @@ import type { DirectoryUpdate, Eviction, OwnerCalls, Owners } from './directory-
 import { listEntryChanges } from './entry-changes.ts';
 import type { Holders } from './holders.ts';
 import { type DirectoryContext, reportRetry } from './directory-context.ts';
+import type { DirectoryRole } from './directory-role.ts';
 import { roleName } from './idle-records.ts';
 import { CommandQueue } from './queued/command-queue.ts';
 import { OwnedRecords, type RecordUpdate } from './owned-records.ts';
@@ -29,17 +30,12 @@ import { SlotQueries } from './slot-queries.ts';
 import { splitUpdates } from './queued/split-updates.ts';
 
 export interface OwnerDeps {
-  readonly placement: Placement;
+  readonly openRole: (definition: PlacementRole & { readonly slots: number }) => DirectoryRole;
   readonly wire: DirectoryWire;
   readonly holders: Holders;
   readonly secrets: Secrets;
   readonly usage: Usage;
   readonly slots: number;
-  /**
-   * If true, a slot never has two owners, even during a partition. With two owners, the later merge would drop one of
-   * two changes of an entry, and both would send the same queued command.
-   */
-  readonly isStrict: boolean;
 }
 
 type Handlers = {
@@ -125,15 +121,13 @@ export class DirectoryOwner implements Owners {
 
   constructor(context: DirectoryContext, deps: OwnerDeps, desired: DesiredStateLoader) {
     this.#desiredLoader = desired;
-    const { placement, wire, slots, holders } = deps;
+    const { wire, slots, holders } = deps;
     this.#context = context;
     this.#deps = deps;
     let isJoined = false;
-    const role = placement.join({
+    const role = deps.openRole({
       name: roleName,
       slots,
-      strict: deps.isStrict,
-      delaysStartup: false,
       handle: (call) => this.#handle(call),
       merge: (name, sides, dropped) => wire.merge(name, sides, dropped),
       loaded: (slot) => {
@@ -184,7 +178,7 @@ export class DirectoryOwner implements Owners {
     kind: Kind,
     input: OwnerCalls[Kind][0],
   ): Promise<OwnerCalls[Kind][1]> {
-    const { placement, wire } = this.#deps;
+    const { wire } = this.#deps;
     const key = typeof target === 'string' ? target : (this.#slotKeys.get(target) ?? '');
     const body = wire.encode([kind, input]);
     // A command to be queued has just been parsed, validated and encoded in this turn of the event loop. Charge that to
@@ -192,7 +186,7 @@ export class DirectoryOwner implements Owners {
     // turn.
     if (kind === 'keep') this.#context.throttle.spend((4 * body.length) / bytesPerDevice);
     // Every call is idempotent, so placement may repeat it.
-    return wire.decode(await placement.call({ role: roleName, key, body, repeat: true }));
+    return wire.decode(await this.#records.role.call(key, body));
   }
 
   onMembersChanged(): void {
@@ -200,6 +194,7 @@ export class DirectoryOwner implements Owners {
   }
 
   stop(): void {
+    this.#records.role.stop();
     this.#sweeper.stop();
     this.#commandQueue.stop();
     this.#awaited.stop();

@@ -8,12 +8,14 @@ import { call, defineService } from '../../../cluster/rpc/contract.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import { findRandom } from '../../../base/random.ts';
 import type { HostNode } from '../../../host/host-node.ts';
+import { readsValueBackups } from '../../../host/upgrade-from-0.4.ts';
 import type { DeviceCommandOutcome } from '../api.ts';
 import type { Activity } from './activity.ts';
 import { backupContract } from './backups/value-backups.ts';
 import type { OutgoingCommand } from './device-record.ts';
 import type { Visit } from './device-visits.ts';
 import type { Eviction, NodeCalls } from './directory-calls.ts';
+import { holderServiceName } from './idle-records.ts';
 import type { IndexResult } from './record-index.ts';
 import { type DeviceOverlap, overlapToKey } from './secrets/overlap-timers.ts';
 
@@ -51,7 +53,7 @@ export interface AwaitedDevice {
 }
 
 /** The service through which other nodes reach the devices and records of a node. */
-export const holderContract = defineService('scalebus.device-holder', {
+export const holderContract = defineService(holderServiceName, {
   version: '1.0.0',
   methods: {
     command: call<{ readonly name: string; readonly order: OutgoingCommand }, DeviceCommandOutcome | undefined>(),
@@ -180,16 +182,15 @@ export class Holders {
    * values, and a node that has missed this call ends its checkpoints when it loads desired state.
    */
   async endCheckpoints(): Promise<void> {
-    const nodes = this.#listLoggingNodes();
+    const nodes = this.#listBackupReaders();
     await Promise.allSettled(
       nodes.map((node) => this.#client.endCheckpoints(undefined, { node, timeoutMs: checkpointTimeoutMs })),
     );
   }
 
-  /** Whether all nodes of the directory have `copies`. A node without it reads no values from the backups. */
-  allLogValues(): boolean {
-    const logging = this.#listLoggingNodes();
-    return this.listNodes().every((node) => logging.includes(node));
+  /** Whether all nodes of the directory read values from the backups. */
+  allReadBackups(): boolean {
+    return this.#node.rpc.instances(holderContract.name).every(readsValueBackups);
   }
 
   /**
@@ -207,7 +208,8 @@ export class Holders {
    */
   list(input: NodeCalls['list'][0], skipped: ReadonlySet<string>): ReadonlyMap<string, Promise<NodeCalls['list'][1]>> {
     const nodes = this.listNodes().filter((node) => !skipped.has(node));
-    const mean = input.limit / nodes.length;
+    // Where there are nodes with a data directory, the others own nothing.
+    const mean = input.limit / Math.min(nodes.length, this.#node.rpc.instances(backupContract.name).length || Infinity);
     const limit = Math.min(input.limit, Math.ceil(mean + 3 * Math.sqrt(mean)));
     return new Map(nodes.map((node) => [node, this.#client.list({ ...input, limit }, { node })]));
   }
@@ -264,8 +266,7 @@ export class Holders {
     });
   }
 
-  /** Lists the nodes that have `copies`, and therefore a log of latest values. */
-  #listLoggingNodes(): readonly string[] {
-    return this.#node.rpc.instances(backupContract.name).map(({ node }) => node);
+  #listBackupReaders(): readonly string[] {
+    return this.#node.rpc.instances(holderContract.name).flatMap((one) => (readsValueBackups(one) ? one.node : []));
   }
 }

@@ -1,10 +1,6 @@
-/**
- * The device directory normally starts on first use. These functions start it on a node that has device records on disk
- * and does not use them itself, in the two cases in which something else depends on those records.
- */
+/** The device directory normally starts on first use. These functions start it on a node with a data directory. */
 import type { SecretHolder } from '../../../host/data-keys.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
-import { isIsolated } from '../../../host/isolated.ts';
 import { dataKeysOf } from '../../../host/node-data-keys.ts';
 import { hasStoredRole } from '../../../state/placement/api/stored-roles.ts';
 import type { Devices } from '../api.ts';
@@ -14,21 +10,37 @@ import type { Devices } from '../api.ts';
  */
 export const roleName = 'devices';
 
+/** The service of each node that runs the directory. */
+export const holderServiceName = 'scalebus.device-holder';
+
 /**
- * Starts the directory on a node that has stored records and the option `isolated`. That option keeps device listeners
- * from starting, so nothing else would start the directory, and the other nodes would wait for these records.
+ * Starts the directory if this node has stored records, and otherwise as soon as another node runs it. The records and
+ * the latest values then have the disks of the whole cluster, whichever nodes the devices connect to.
  */
-export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unknown>): void {
-  if (!isIsolated(host) || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
-  start().catch((error: unknown) => {
-    const level = host.stopRequested.cancelled ? 'debug' : 'error';
-    host.environment.logger[level]('this node cannot serve its records of devices', { error });
+export function storeRecordsOfOthers(host: FeatureHost, start: () => Promise<unknown>): void {
+  const { storage, clusterParts, environment, stopRequested } = host;
+  if (storage === undefined) return;
+  const join = (): void => {
+    if (host.stopping.aborted) return;
+    start().catch((error: unknown) => {
+      const level = stopRequested.cancelled ? 'debug' : 'error';
+      environment.logger[level]('this node cannot store the records of devices', { error });
+    });
+  };
+  if (hasStoredRole(storage.state, roleName) || clusterParts.rpc.instances(holderServiceName).length > 0) {
+    join();
+    return;
+  }
+  const unlisten = clusterParts.rpc.listen(({ instance }) => {
+    if (instance.service.name !== holderServiceName) return;
+    unlisten();
+    join();
   });
 }
 
 /**
  * Starts the directory on a node that has stored records and a new data key, the key that encrypts stored secrets. Only
- * a running directory re-encrypts the secrets of devices. Without this, the node would see no secrets under the
+ * a running directory re-encrypts the secrets of devices. Until it has started, the node would see no secrets under the
  * previous key, and would wrongly report that this key can be removed.
  */
 export function reencryptIdleRecords(host: FeatureHost, devices: Pick<Devices, 'count'>): void {

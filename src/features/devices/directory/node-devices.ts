@@ -19,6 +19,7 @@ import { toNameLabel } from '../api/display-name.ts';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { hostOf } from '../../../host/host-of.ts';
+import { replicationFactorOf } from '../../../host/replication-factor.ts';
 import { createSecretCheck } from '../gateway/secret-filter.ts';
 import type { VerifiedSecret } from '../machine/secret-notes.ts';
 import { checkSettings } from '../models/check-settings.ts';
@@ -54,7 +55,7 @@ import { exportEntries } from '../export-entries.ts';
 import type { OrderedValues } from '../api/machine/report-order.ts';
 import { endedSession } from '../machine/presence.ts';
 import { majorityMs } from '../../../base/time/cautious-time.ts';
-import { type Activity, type LastValue, mergeActivity, noActivity } from './activity.ts';
+import { type Activity, type LastValue, mergeActivity } from './activity.ts';
 import { HeldValues } from './backups/held-values.ts';
 import { SavedValues } from './backups/saved-values.ts';
 import { ValueBackups } from './backups/value-backups.ts';
@@ -82,8 +83,9 @@ import type { SlotQueries } from './slot-queries.ts';
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;
   readonly history: HistorySources;
-  /** Present only with replication (`copies`). */
-  readonly durable: { readonly publisher: Sinks; readonly store: StateStore; readonly log: ValueLog } | undefined;
+  readonly durablePublisher: Sinks;
+  /** `undefined` without a data directory. */
+  readonly disk: { readonly store: StateStore; readonly log: ValueLog } | undefined;
   /** Returns the `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
   readonly loadDesiredState: () => Promise<DesiredStateCode>;
@@ -136,6 +138,7 @@ export class NodeDevices implements Devices {
   readonly #owner: DirectoryOwner;
   readonly #desiredParts: DesiredStateParts;
   readonly #commands: ClusterCommands;
+  readonly #backups: ValueBackups;
   readonly #edgeHandovers: EdgeHandovers;
   readonly #watches = new Set<DeviceWatch>();
 
@@ -167,29 +170,23 @@ export class NodeDevices implements Devices {
     this.#owner.onDrop = (name, why) => this.host.localDevices.reportDrop(name, why);
     this.#owner.onOrphan = (name, claim) => this.host.localDevices.adopt(name, claim);
     const { outbox } = this.host.localDevices;
-    const { node, durable, wire } = deps;
-    if (durable !== undefined) {
-      const backedUpValues = new HeldValues(
-        context,
-        this.#owner,
-        new SavedValues(context, durable.store, wire),
-        durable.log,
-      );
-      const { membership, zoneOf } = hostOf(node).clusterParts;
-      outbox.backups = new ValueBackups(
-        context,
-        {
-          rpc: node.rpc,
-          durablePublisher: durable.publisher,
-          degraded: degradedNodesOf(node),
-          membership,
-          zoneOf,
-          allLogValues: () => deps.holders.allLogValues(),
-        },
-        backedUpValues,
-        outbox,
-      );
-    }
+    const { node, disk, wire, durablePublisher } = deps;
+    const { membership, zoneOf } = hostOf(node).clusterParts;
+    this.#backups = outbox.backups = new ValueBackups(
+      context,
+      {
+        rpc: node.rpc,
+        wire,
+        durablePublisher,
+        degraded: degradedNodesOf(node),
+        membership,
+        zoneOf,
+        hasReplicas: replicationFactorOf(node) !== undefined,
+        allReadBackups: () => deps.holders.allReadBackups(),
+      },
+      disk && new HeldValues(context, this.#owner, new SavedValues(context, disk.store, wire), disk.log),
+      outbox,
+    );
     this.index = this.#owner.index;
     this.secrets = new SecretChanges({
       ...deps,
@@ -220,6 +217,11 @@ export class NodeDevices implements Devices {
       // The owners must not compare desired values with old ones. So no node starts desired state for its first use
       // until the values that wait for a checkpoint are written, and later requests need not wait.
       await this.#deps.holders.endCheckpoints();
+      // Other nodes normally start desired state when they see its role, but this node may only be a caller.
+      if (!this.records.role.isJoined) {
+        await this.#owner.call(0, 'count', { devices: [] });
+        await this.#deps.holders.refreshDesiredValues();
+      }
     }
     return (await this.desiredLoader.open()).setDesired(request);
   }
@@ -454,7 +456,7 @@ export class NodeDevices implements Devices {
     this.#owner.onMembersChanged();
     this.desiredLoader.onMembersChanged();
     this.host.localDevices.onMembersChanged();
-    this.host.localDevices.outbox.backups?.onMembersChanged();
+    this.#backups.onMembersChanged();
     for (const watch of this.#watches) watch.compareSoon();
   }
 
@@ -462,12 +464,12 @@ export class NodeDevices implements Devices {
     this.host.overlaps.stop();
     this.desiredLoader.stop();
     const { localDevices: held } = this.host;
-    const { backups } = held.outbox;
+    const backups = this.#backups;
     // Without other nodes the records accept nothing, and `stop` below saves the values in the data directory instead.
-    const giveUp: Listen = (done) => this.#owner.records.role.listenUnwritable?.(done);
-    await Promise.all([held.stop(giveUp), backups?.handOver(giveUp)]);
-    await backups?.stop();
-    await backups?.held.stop(await held.outbox.listUnstored());
+    const giveUp: Listen = (done) => this.#owner.records.role.listenUnwritable(done);
+    await Promise.all([held.stop(giveUp), backups.handOver(giveUp)]);
+    await backups.stop();
+    await backups.held?.stop(await held.outbox.listUnstored());
     for (const watch of this.#watches) watch.stop();
     this.#owner.stop();
   }
@@ -549,13 +551,13 @@ export class NodeDevices implements Devices {
     const { outbox } = this.host.localDevices;
     const record = await this.#readRecord(name);
     const { claim } = record;
-    const backupActivity = this.#holderHasAllValues(claim) ? undefined : outbox.backups?.findActivity(name, record);
+    const backupActivity = this.#holderHasAllValues(claim) ? undefined : this.#backups.findActivity(name, record);
     const node = claim?.session === undefined ? await holders.find(name) : claim.node;
     let unsent = outbox.activityOf(name);
     if (node !== undefined) {
       const newest = await holders.activity(node, name).catch((error: unknown) => {
         reportRetry(this.#context, error);
-        return backupActivity ?? outbox.backups?.findActivity(name, record, node) ?? noActivity;
+        return backupActivity ?? this.#backups.findActivity(name, record, node);
       });
       unsent = mergeActivity(unsent, newest);
     }

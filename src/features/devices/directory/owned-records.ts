@@ -1,5 +1,6 @@
 import { deviceTopic } from '../api/device-topic.ts';
-import type { PlacedRole, ValuePlace } from '../../../state/placement/api.ts';
+import type { ValuePlace } from '../../../state/placement/api.ts';
+import type { DirectoryRole } from './directory-role.ts';
 import type { DeviceWanted } from '../api.ts';
 import { type StateEvent, toStateEvent } from './device-info.ts';
 import { nameToRef, stateTopic } from './device-name.ts';
@@ -52,7 +53,7 @@ const typicalRecordBytes = 8192;
  * `unavailable` for the records of other nodes.
  */
 export class OwnedRecords {
-  readonly role: PlacedRole;
+  readonly role: DirectoryRole;
   readonly wire: DirectoryWire;
   readonly names: SortedNames;
   /** Called before each change is written, so also for one that then fails. */
@@ -62,7 +63,7 @@ export class OwnedRecords {
   readonly #context: DirectoryContext;
   readonly #usage: Usage;
 
-  constructor(context: DirectoryContext, role: PlacedRole, wire: DirectoryWire, usage: Usage) {
+  constructor(context: DirectoryContext, role: DirectoryRole, wire: DirectoryWire, usage: Usage) {
     this.#usage = usage;
     this.#context = context;
     this.role = role;

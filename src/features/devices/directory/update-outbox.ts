@@ -120,7 +120,7 @@ export interface OutboxHandlers {
  * - Memory is bounded by `unsentMax` and `OutboxCapacity`. Data beyond these limits is dropped and reported.
  */
 export class UpdateOutbox {
-  /** Set only with replication (`copies`). */
+  /** Set by the directory, because the backups read this outbox. */
   backups: ValueBackups | undefined;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
@@ -269,7 +269,7 @@ export class UpdateOutbox {
 
   /**
    * Replicates the values of a device to a backup, so that the write to its record can be deferred. Resolves with true
-   * once they would survive the loss of this node, and returns `undefined` without replication. With `lingers`, they
+   * once they would survive the loss of this node, and returns `undefined` in a cluster without data. With `lingers`, they
    * may wait for a larger batch.
    */
   backUp(name: string, lingers?: boolean): Promise<boolean> | undefined {
@@ -279,7 +279,7 @@ export class UpdateOutbox {
       this.#awaitingActivityWrite.delete(name);
       this.#deferred.add(unsent.slot, name);
     }
-    return this.backups?.replicate(name, lingers);
+    return this.backups?.isNeeded === true ? this.backups.replicate(name, lingers) : undefined;
   }
 
   /**
@@ -323,7 +323,7 @@ export class UpdateOutbox {
    * times, because a fast local clock would make old values look new.
    */
   onRemoved(name: string, removed: number, isLate: boolean): void {
-    this.backups?.held.forget(name, removed);
+    this.backups?.held?.forget(name, removed);
     const unsent = this.#unsent.get(name);
     if (!isLate || unsent?.values === undefined) {
       this.forget(name);

@@ -185,7 +185,7 @@ export class DeviceGateway implements Startable {
       command: (session, command) => this.#onCommand(session, command),
       onReply: (session, reply) => this.#onReply(session, reply),
       products: deps.products,
-      pace: deps.durablePublisher?.pace,
+      pace: { hurry: (sender) => deps.durablePublisher?.pace?.hurry(sender) },
       isBroker,
       onFirstReport: (report) => this.#warnOfIgnoredTime(report),
       onGone: (session) => this.#commands.abandon(session),
@@ -428,9 +428,9 @@ export class DeviceGateway implements Startable {
     const isOrdinaryMqtt = outcome === 'topic-invalid' && this.#deps.component.isShared === true;
     const text = isOrdinaryMqtt ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
     this.#warn(client, text, expectedAtStop({ topic, reason: why }, outcome === 'retry'));
-    // With replication no message may be lost, so return `retry`, which makes the device resend it. On `overloaded`,
+    // In a cluster with data no message may be lost, so return `retry`, which makes the device resend it. On `overloaded`,
     // some transports acknowledge the message or make the device discard it.
-    return outcome === 'overloaded' && this.#deps.durablePublisher !== undefined ? 'retry' : outcome;
+    return outcome === 'overloaded' && this.#deps.durablePublisher?.isDurable === true ? 'retry' : outcome;
   }
 
   /**

@@ -40,7 +40,7 @@ export interface OnlineDevicesDeps {
   readonly onReply: (session: DeviceSession, reply: PortReply) => void;
   readonly products: Products | undefined;
   /** Delays reports briefly to batch them. `hurry` flushes those of one client. */
-  readonly pace: SenderPace | undefined;
+  readonly pace: Pick<SenderPace, 'hurry'>;
   /** The clients belong to a broker, so a topic may match the device format without coming from a device. */
   readonly isBroker: boolean;
   /** Called only with the first report of each session, so that later reports have no overhead. */
@@ -157,7 +157,7 @@ export class OnlineDevices {
     }
     // An earlier connection with this client id may still have delayed reports, so flush them. A broker has done that
     // on connect. It calls this method only with the client's first message, which is too late.
-    if (!this.#deps.isBroker) this.#deps.pace?.hurry(client.clientId);
+    if (!this.#deps.isBroker) this.#deps.pace.hurry(client.clientId);
   }
 
   /**
@@ -194,7 +194,7 @@ export class OnlineDevices {
 
   /** Removes a client that has disconnected, and ends the sessions of its devices. */
   remove(client: DeviceClient, reason: DisconnectReason | 'kicked'): void {
-    this.#deps.pace?.hurry(client.clientId);
+    this.#deps.pace.hurry(client.clientId);
     for (const session of this.#deps.sessions.of(client)) this.#close(session, reason);
     this.#clients.delete(client);
     this.#deps.charges.stopCharging(client);

@@ -10,7 +10,7 @@ import type { CompiledRule } from '../rule-reader.ts';
 import { RuleRunner } from '../rule-runner.ts';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.ts';
 import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.ts';
-import { replicationFactorOf } from '../../../host/replication-factor.ts';
+import { replicationFactorOf, replicationOptionOf } from '../../../host/replication-factor.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.ts';
 import { actionServicesOf } from './action-services.ts';
@@ -25,7 +25,7 @@ import { healthOf } from '../../../host/node-health.ts';
 import { lagsOf } from '../../../host/lags.ts';
 import { perNode } from '../../../host/host-of.ts';
 import { runningRulesOf } from '../../../host/running-rules.ts';
-import { durablePublisherOf, nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 import { toClusterName } from '../../../base/tenant-names.ts';
 import { logRuleFailure } from '../../devices/api/device-attributes.ts';
 import { findRemovals } from '../../devices/api/find-removals.ts';
@@ -106,7 +106,7 @@ export async function startRunner(
     sinks: nodeSinksOf(node),
     // Without replication, a rule stores nothing extra for the reports that it accepts. With replication, the state for
     // a key of a rule never has two owners.
-    isUnreplicated: durablePublisherOf(node) === undefined,
+    isUnreplicated: replicationOptionOf(node) === undefined,
     isStrict: replicationFactorOf(node) !== undefined,
     host: {
       ...host,

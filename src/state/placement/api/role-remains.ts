@@ -63,7 +63,11 @@ export function* readStoredRecords({ storage }: FeatureHost, role: string): Gene
  * Marks a search as incomplete if a slot of the role has no owner. Each node searches the slots that it owns, so no
  * node searches that one. Owners are looked up by key, so this tries keys until it has found one for each slot.
  */
-export function reportUnowned(host: FeatureHost, search: TenantSearch, role: PlacedRole): void {
+export function reportUnowned(
+  host: FeatureHost,
+  search: TenantSearch,
+  role: Pick<PlacedRole, 'name' | 'slots' | 'slotOf'>,
+): void {
   const running = host.find(placement)?.placement;
   const seen = new Set<number>();
   for (let key = 0; seen.size < role.slots; key += 1) {

@@ -8,6 +8,8 @@ import type { Unlisten } from '../../../base/listeners.ts';
 import type { StateStore } from '../../../io/storage/state-store.ts';
 import { roleKey } from '../placement-rows.ts';
 
+export { keyToSlot } from '../machine/key-slot.ts';
+
 /** The name of the state store's table with the metadata of a role and the heads of its slots. */
 export function headTableOf(role: string): string {
   return `placement/heads/${role}`;

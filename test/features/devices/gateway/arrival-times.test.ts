@@ -29,6 +29,7 @@ async function startGateway(isOn = true) {
   const gateway = new DeviceGateway({
     bus,
     durablePublisher: {
+      isDurable: true,
       isNeeded: () => true,
       keep: async (_topic, value, options) => {
         kept.push({ afterMs: Number(readField(value, 'timeMs')) - startMs, id: options?.id });

@@ -41,6 +41,7 @@ async function startGateway(items: readonly DecodedItem[]): Promise<Setup> {
     acknowledgements: gatewayMetrics.acknowledgementDuration.in(metrics, { transport: 'fake' }),
     bus,
     durablePublisher: {
+      isDurable: true,
       isNeeded: () => true,
       keep: (_topic, value) =>
         new Promise((resolve) => {

@@ -18,7 +18,7 @@ import type {
   NetworkComponent,
   TransportMessage,
 } from '../../../../src/features/devices/api/device.ts';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 /** Creates a JSON protocol that takes the time of a report from its property `ts`. */
@@ -64,6 +64,7 @@ export class SimFleet {
    */
   async open(node: ClusterNode, isShared = false): Promise<void> {
     const devices = await loadDevices(node);
+    await nodeSinksOf(node).prepareForClients();
     const { clock, random, logger } = node.parts;
     const component: NetworkComponent = {
       kind: 'simulated',
@@ -74,7 +75,7 @@ export class SimFleet {
     };
     const gateway = new DeviceGateway({
       bus: node.bus,
-      durablePublisher: durablePublisherOf(node),
+      durablePublisher: nodeSinksOf(node),
       clock,
       random,
       logger,

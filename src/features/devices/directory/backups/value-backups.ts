@@ -9,6 +9,7 @@ import type { ZoneOf } from '../../../../host/zones.ts';
 import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.ts';
 import type { Sinks } from '../../../../state/sinks/api.ts';
 import { type Activity, mergeActivity, noActivity } from '../activity.ts';
+import type { DirectoryWire } from '../device-record.ts';
 import type { DirectoryUpdate } from '../directory-calls.ts';
 import { type DirectoryContext, reportRetry } from '../directory-context.ts';
 import { type BackupOrder, type NodeLocation, orderBackups } from './backup-order.ts';
@@ -28,15 +29,18 @@ export interface UnstoredUpdates {
  */
 export interface BackupDeps {
   readonly rpc: RpcManager;
-  readonly durablePublisher: Pick<Sinks, 'withReports'>;
+  readonly wire: DirectoryWire;
+  readonly durablePublisher: Pick<Sinks, 'withReports' | 'isDurable'>;
   readonly degraded: Pick<DegradedNodes, 'list'>;
   readonly membership: Pick<Membership, 'findMember'>;
   readonly zoneOf: ZoneOf;
-  /** Whether all nodes of the directory have `copies`. */
-  readonly allLogValues: () => boolean;
+  /** True if this node has a data directory, and the cluster keeps more than one replica. */
+  readonly hasReplicas: boolean;
+  /** Whether all nodes of the directory read values from the backups. */
+  readonly allReadBackups: () => boolean;
 }
 
-/** The service through which a node with `copies` holds the latest values of other nodes. */
+/** The service through which a node with a data directory holds the latest values of other nodes. */
 export const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
   methods: {
@@ -48,6 +52,12 @@ export const backupContract = defineService('scalebus.device-values', {
      */
     replace: call<string, number | undefined>(),
   },
+});
+
+/** The part of `backupContract` that a node without a data directory serves. */
+const senderContract = defineService('scalebus.device-value-sender', {
+  version: '1.0.0',
+  methods: { replace: backupContract.methods.replace },
 });
 
 /** Initial timeout after which another node is tried. It adapts when responses are slow. */
@@ -84,9 +94,9 @@ interface Batches {
   readonly get: (at: number) => Changes;
 }
 
-/** The order of the possible backups, and whether all nodes of the directory have `copies`. */
+/** The order of the possible backups, and whether all nodes of the directory read from backups. */
 interface CachedOrder extends BackupOrder {
-  readonly allLogValues: boolean;
+  readonly allReadBackups: boolean;
   readonly untilMs: number;
 }
 
@@ -106,6 +116,7 @@ interface Request extends Backup {
  * newest values of this node's devices to backup nodes until the records have them, and a backup writes them to the
  * records if this node is lost. The values are logged on the disks of two nodes, because a crash can corrupt the files
  * of one. Many reports share each message and each disk sync. See docs/decisions/0124-latest-values-in-a-log.md.
+ * Only nodes with a data directory are backups. A node without one sends its values in the same way (decision 195).
  *
  * The outbox, which buffers the writes to the records, calls `replicate` for each report. Changes are sent in rounds: a
  * round is scheduled (`#nextRoundResult`), becomes due with the node's next batch of reports (`#isDue`), and is then
@@ -121,17 +132,19 @@ export class ValueBackups {
   hasBackup = false;
   /**
    * True if the values may stay out of their records until the next checkpoint. That needs a backup in another zone or
-   * on another host if the cluster has one, no degraded node, and `copies` on all nodes of the directory.
+   * on another host if the cluster has one, no degraded node, and that all nodes read from the backups.
    */
   canAwaitCheckpoint = false;
-  /** The values that this node holds as a backup. */
-  readonly held: HeldValues;
+  /** The values that this node holds as a backup. `undefined` without a data directory. */
+  readonly held: HeldValues | undefined;
+  readonly #wire: DirectoryWire;
+  readonly #hasReplicas: boolean;
   readonly #context: DirectoryContext;
   readonly #rpc: RpcManager;
   readonly #durablePublisher: BackupDeps['durablePublisher'];
   readonly #degraded: BackupDeps['degraded'];
   readonly #locate: (name: string) => NodeLocation;
-  readonly #allLogValues: () => boolean;
+  readonly #allReadBackups: () => boolean;
   readonly #client;
   readonly #unstored: UnstoredUpdates;
   readonly #avoidedUntil = new Map<string, number>();
@@ -171,11 +184,13 @@ export class ValueBackups {
   #isSending = false;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, deps: BackupDeps, held: HeldValues, unstored: UnstoredUpdates) {
+  constructor(context: DirectoryContext, deps: BackupDeps, held: HeldValues | undefined, unstored: UnstoredUpdates) {
     const { rpc, durablePublisher, degraded, membership, zoneOf } = deps;
     this.#context = context;
     this.#timeout = new AdaptiveTimeout(context.clock, responseTimeoutMs);
     this.#rpc = rpc;
+    this.#wire = deps.wire;
+    this.#hasReplicas = deps.hasReplicas;
     this.#durablePublisher = durablePublisher;
     this.#degraded = degraded;
     this.#locate = (name) => ({
@@ -183,19 +198,28 @@ export class ValueBackups {
       zone: zoneOf(name),
       host: findAddress(membership.findMember(name)?.address ?? '')?.host,
     });
-    this.#allLogValues = deps.allLogValues;
+    this.#allReadBackups = deps.allReadBackups;
     this.#client = rpc.client(backupContract);
     this.held = held;
     this.#unstored = unstored;
-    rpc.register(
-      backupContract,
-      {
-        holdEncoded: (message) => held.hold(message),
-        activity: (requested) => held.activityOf(requested.name, requested),
-        replace: (node) => this.#replace(node),
-      },
-      { id: 'node' },
-    );
+    // A backup that stops calls `replace`, so a node without a data directory serves that under another name.
+    if (held === undefined) rpc.register(senderContract, { replace: (node) => this.#replace(node) }, { id: 'node' });
+    else {
+      rpc.register(
+        backupContract,
+        {
+          holdEncoded: (message) => held.hold(message),
+          activity: (requested) => held.activityOf(requested.name, requested),
+          replace: (node) => this.#replace(node),
+        },
+        { id: 'node' },
+      );
+    }
+  }
+
+  /** False in a cluster without data directories, where no report waits for a backup. */
+  get isNeeded(): boolean {
+    return this.#durablePublisher.isDurable;
   }
 
   /**
@@ -213,7 +237,7 @@ export class ValueBackups {
   }
 
   onMembersChanged(): void {
-    this.held.onMembersChanged();
+    this.held?.onMembersChanged();
     for (const [node, epoch] of this.#stoppingNodes) {
       if (this.#context.members.get(node) !== epoch) this.#stoppingNodes.delete(node);
     }
@@ -226,7 +250,7 @@ export class ValueBackups {
    */
   async findActivity(name: string, { removed, entryRevision }: DeviceMarks, skippedNode?: string): Promise<Activity> {
     const query = { name, removed, entryRevision };
-    const localActivity = this.held.activityOf(name, query);
+    const localActivity = this.held?.activityOf(name, query) ?? noActivity;
     const responses = this.#rpc
       .instances(backupContract)
       .filter(({ node }) => node !== this.#context.self.name && node !== skippedNode)
@@ -244,10 +268,10 @@ export class ValueBackups {
    * far cheaper than writing them to the records. Only what is left after that is written. Never rejects.
    */
   async handOver(giveUp: Listen): Promise<void> {
-    const running = new Set(this.#rpc.instances(backupContract).map(({ node }) => node));
-    const senders = this.held.listSenders().filter(({ node }) => running.has(node));
-    await Promise.all(senders.map((sender) => this.#requestReplacement(sender)));
-    await this.held.storeAll(giveUp);
+    const { held } = this;
+    if (held === undefined) return;
+    await Promise.all(held.listSenders().map((sender) => this.#requestReplacement(held, sender)));
+    await held.storeAll(giveUp);
   }
 
   /** Sends a last round, so that the backups do not write values again that this node has stored during its stop. */
@@ -256,14 +280,19 @@ export class ValueBackups {
     this.#isStopped = true;
   }
 
-  async #requestReplacement({ node, epoch }: Pick<BackupUpdates, 'node' | 'epoch'>): Promise<void> {
+  async #requestReplacement(held: HeldValues, { node, epoch }: Pick<BackupUpdates, 'node' | 'epoch'>): Promise<void> {
     const { self, members } = this.#context;
+    const contract = [backupContract, senderContract].find(({ name }) =>
+      this.#rpc.instances(name).some((instance) => instance.node === node),
+    );
+    if (contract === undefined) return;
+    const client = contract === backupContract ? this.#client : this.#rpc.client(senderContract);
     try {
-      const round = await this.#client.replace(self.name, { node, timeoutMs: responseTimeoutMs });
+      const round = await client.replace(self.name, { node, timeoutMs: responseTimeoutMs });
       // A node that has restarted in the meantime knows nothing of the values of its earlier run.
       if (round === undefined || members.get(node) !== epoch) return;
-      const news = encodeUpdates(this.held.wire, []);
-      await this.held.hold({ node, epoch, news, stored: [], round, endsEarlier: true, skipsSync: true });
+      const news = encodeUpdates(this.#wire, []);
+      await held.hold({ node, epoch, news, stored: [], round, endsEarlier: true, skipsSync: true });
     } catch (error) {
       reportRetry(this.#context, error);
     }
@@ -323,8 +352,8 @@ export class ValueBackups {
     const firstMs = hasOthers ? this.#timeout.at(beganMs) : roundTimeoutMs;
     for (let timeoutMs = firstMs; !this.#isStopped; timeoutMs *= 2) {
       const leftMs = untilMs - clock.now();
-      // Fail if all peers have disappeared in the meantime, because this node may be partitioned.
-      if (leftMs <= 0 || (hasOthers && this.#listOthers().length === 0)) break;
+      // Fail if all peers have disappeared in the meantime. This node may be partitioned, and has only one disk.
+      if (leftMs <= 0 || (this.#hasReplicas && hasOthers && this.#listOthers().length === 0)) break;
       if (await this.#sendToAny(changed, Math.min(timeoutMs, leftMs))) return true;
       await sleep(clock, retryMs);
     }
@@ -408,10 +437,10 @@ export class ValueBackups {
   /** Sends one batch to a node. With `endsEarlier`, the node drops everything that it holds from earlier rounds. */
   #call({ node, skipsSync, timeoutMs }: Request, updates: Changes, endsEarlier: boolean): Promise<void> {
     const { self, clock } = this.#context;
-    const news = (updates.encoded ??= encodeUpdates(this.held.wire, updates.news));
+    const news = (updates.encoded ??= encodeUpdates(this.#wire, updates.news));
     const { stored } = updates;
     const message = { node: self.name, epoch: self.epoch, news, stored, round: this.#attempt, endsEarlier, skipsSync };
-    if (node !== self.name) return this.#client.holdEncoded(message, { node, timeoutMs });
+    if (node !== self.name || this.held === undefined) return this.#client.holdEncoded(message, { node, timeoutMs });
     return within(clock, timeoutMs, this.held.hold(message), 'no sync of latest values');
   }
 
@@ -455,11 +484,11 @@ export class ValueBackups {
     return this.#rpc.instances(backupContract).flatMap(({ node }) => (node === this.#context.self.name ? [] : [node]));
   }
 
-  #allowsCheckpoints({ distant, allLogValues }: CachedOrder, backups: readonly string[]): boolean {
+  #allowsCheckpoints({ distant, allReadBackups }: CachedOrder, backups: readonly string[]): boolean {
     const isDistant = distant.length === 0 || backups.some((node) => distant.includes(node));
     // A slow disk is only measured while it is written to. Without the writes of records it would soon count as healthy
     // again, become a backup, and delay reports.
-    return isDistant && allLogValues && this.#degraded.list().length === 0;
+    return isDistant && allReadBackups && this.#degraded.list().length === 0;
   }
 
   #findOrder(): CachedOrder {
@@ -469,7 +498,7 @@ export class ValueBackups {
     if (hasSameNodes && nowMs < cached.untilMs) return cached;
     return (this.#cachedOrder = {
       ...orderBackups(this.#locate(self.name), others.map(this.#locate)),
-      allLogValues: this.#allLogValues(),
+      allReadBackups: this.#allReadBackups(),
       untilMs: nowMs + orderCacheMs,
     });
   }
@@ -484,10 +513,12 @@ export class ValueBackups {
    * 3. This node also logs them in a larger cluster, if its disk is healthy. Values wait for minutes, and after a power
    *    cut of all nodes they must be readable without the two peers, as a record with three replicas would be.
    * 4. The round waits only for the syncs of healthy disks. If there is none, it waits for all chosen nodes.
+   * 5. If this node has no data directory, one more peer takes its place.
    */
   #choose(others: readonly string[], failed: ReadonlySet<string>): readonly Backup[] {
     const { self, clock } = this.#context;
-    if (others.length === 0) return failed.size === 0 ? [{ node: self.name, skipsSync: false }] : [];
+    const hasDisk = this.held !== undefined;
+    if (others.length === 0) return hasDisk && failed.size === 0 ? [{ node: self.name, skipsSync: false }] : [];
     const degraded = this.#degraded.list();
     // Lower is better. A node that stops or has recently failed is worst, then a degraded one, and 0 means healthy.
     const rank = (node: string): number =>
@@ -495,8 +526,8 @@ export class ValueBackups {
       (degraded.includes(node) ? 1 : 0);
     const ranked = others.filter((node) => !failed.has(node)).toSorted((one, other) => rank(one) - rank(other));
     if (ranked.length === 0) return [];
-    const requiredPeers = ranked.slice(0, others.length >= 3 ? 2 : 1);
-    const ownLog = rank(self.name) === 0 && !failed.has(self.name) ? [self.name] : [];
+    const requiredPeers = ranked.slice(0, (others.length + Number(hasDisk) >= 4 ? 3 : 2) - Number(hasDisk));
+    const ownLog = hasDisk && rank(self.name) === 0 && !failed.has(self.name) ? [self.name] : [];
     const healthyDiskNodes = [...requiredPeers, ...ownLog, ...ranked.slice(requiredPeers.length)]
       .filter((node) => rank(node) === 0)
       .slice(0, 2);

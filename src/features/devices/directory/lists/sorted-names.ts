@@ -1,14 +1,14 @@
-import type { PlacedRole } from '../../../../state/placement/api.ts';
+import type { DirectoryRole } from '../directory-role.ts';
 
 /**
  * Caches the sorted device names of each slot (group of device records) that this node owns, so that the cost of a page
  * of `devices.list` does not depend on the number of devices. A slot is sorted only when a list query needs it.
  */
 export class SortedNames {
-  readonly #role: PlacedRole;
+  readonly #role: DirectoryRole;
   readonly #bySlot = new Map<number, string[]>();
 
-  constructor(role: PlacedRole) {
+  constructor(role: DirectoryRole) {
     this.#role = role;
   }
 

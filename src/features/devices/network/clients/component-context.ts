@@ -34,7 +34,7 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
    * True if the cluster stores messages. A device must then be able to take any acknowledgement as proof that its
    * message is stored, so a message that fails gets none, not even one with an error code. @defaultValue false
    */
-  readonly withholdsAcks?: boolean;
+  readonly withholdsAcks?: () => boolean;
   readonly authenticate: Authenticate | undefined;
   /** Trusted proxies, which may give the client's address in `X-Forwarded-For`. */
   readonly proxies?: readonly IpRange[];

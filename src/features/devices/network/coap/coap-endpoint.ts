@@ -143,7 +143,7 @@ export class CoapEndpoint {
    * be able to rely on any ACK of a report, even an empty one, to mean that the report is stored.
    */
   #mustStoreBeforeAck({ code }: ParsedPacket): boolean {
-    return code !== '0.01' && this.#context.settings.withholdsAcks === true;
+    return code !== '0.01' && this.#context.settings.withholdsAcks?.() === true;
   }
 
   /**
