@@ -454,7 +454,7 @@ export interface AttachedDevice {
   storeTentatively(report: ValidatedReport): (isAccepted: boolean) => void;
   /**
    * Resolves with true once the latest values would survive a failure of this node. Returns `undefined` without
-   * replication. With `lingers`, they may wait for a larger batch.
+   * data nodes. With `lingers`, they may wait for a larger batch.
    */
   backUp?(lingers?: boolean): Promise<boolean> | undefined;
   /**

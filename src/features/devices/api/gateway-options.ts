@@ -8,7 +8,7 @@ export const gatewayLimits = fields({
   /**
    * When a device's QoS 1 message is acknowledged. `accepted`: as soon as this node's bus has accepted it. `written`,
    * `delivered` and `handled` are the levels of `publishConfirmed`: they cost a round trip, and the device sends an
-   * unconfirmed message again. With the node option `copies` it also waits, for up to 20 s, until all streams, bridges
+   * unconfirmed message again. In a cluster with data it also waits, for up to 20 s, until all streams, bridges
    * and rules have the message.
    */
   acknowledge: choice(['accepted', 'written', 'delivered', 'handled'], { defaultValue: 'accepted' }),

@@ -67,7 +67,7 @@ interface Sender {
 export interface GatewayDeps extends Pick<PublisherDeps, 'history' | 'rolloutHooks' | 'acknowledgements'> {
   readonly bus: BusApi;
   /**
-   * Present with replication. An acknowledgement then means that all streams, rules and bridges that select the message
+   * While it is durable, an acknowledgement means that all streams, rules and bridges that select the message
    * have it.
    */
   readonly durablePublisher?: DurablePublisher | undefined;
@@ -428,7 +428,7 @@ export class DeviceGateway implements Startable {
     const isOrdinaryMqtt = outcome === 'topic-invalid' && this.#deps.component.isShared === true;
     const text = isOrdinaryMqtt ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
     this.#warn(client, text, expectedAtStop({ topic, reason: why }, outcome === 'retry'));
-    // In a cluster with data no message may be lost, so return `retry`, which makes the device resend it. On `overloaded`,
+    // With data no message may be lost, so return `retry`, which makes the device resend it. On `overloaded`,
     // some transports acknowledge the message or make the device discard it.
     return outcome === 'overloaded' && this.#deps.durablePublisher?.isDurable === true ? 'retry' : outcome;
   }

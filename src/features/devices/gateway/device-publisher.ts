@@ -122,7 +122,7 @@ const clockAheadMessage =
  *   resolves once the sinks have stored it.
  * - Otherwise it is published on the bus, and confirmed at the configured level.
  *
- * With replication, the acknowledgement also waits until a backup has the latest values. The values of a report at QoS
+ * In a cluster with data, the acknowledgement also waits until a backup has the latest values. The values of a report at QoS
  * 1 or higher are provisional until the outcome is known, because the report may still be refused. The outcome `retry`
  * means that the device must send the message again.
  */
