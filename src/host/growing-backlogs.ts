@@ -55,7 +55,7 @@ export function backlogsToNotices(lags: readonly Lag[], growing: ReadonlySet<str
       remedy:
         lag.kind === 'job'
           ? 'Check that the job has enough workers.'
-          : `Check that the ${lag.kind} runs and can keep up, before a retention or a limit drops events.`,
+          : `Check that the ${lag.kind} runs and can keep up, before a retention drops events, or a limit holds their senders back.`,
     }));
 }
 

@@ -99,6 +99,10 @@ export class IncomingMessages implements ResendState {
    * sets one timer per minute and not one per message.
    */
   #cancelTimeout: CancelTimer | undefined;
+  /** Cancels the timer of `#watchForStuck`. */
+  #cancelStuckTimer: CancelTimer | undefined;
+  /** Estimated memory of the messages that were read beyond `inFlightMax`. */
+  #excessBytes = 0;
   /** Latency measurement of the message being read, until its acknowledgement takes it over. */
   #timing: Timing | undefined;
 
@@ -116,9 +120,20 @@ export class IncomingMessages implements ResendState {
     const pending = this.#pendingAcks?.length ?? 0;
     return (
       this.#isWaitingForQos0 ||
-      pending > limits.inFlightMax ||
+      (pending > limits.inFlightMax && !this.#mayExceedLimit) ||
       (pending > busyInFlightMax && waiting.count > waitingMax)
     );
+  }
+
+  /**
+   * True if the oldest message waits for a stuck sink. A device that keeps sending is then read further, so that alarm
+   * rules and subscribers see its new readings.
+   */
+  get #mayExceedLimit(): boolean {
+    const { context, holding } = this.#deps;
+    const waitedMs = context.clock.now() - (this.#pendingAcks?.[0]?.arrivedAt ?? Infinity);
+    if (waitedMs < stuckAfterMs || this.#excessBytes >= excessBytesMax || this.#mustSerialize) return false;
+    return holding.usage.hasCapacityToRetain(holding.payer.owner);
   }
 
   /** Whether an acknowledgement is waiting for its message to be stored. */
@@ -129,6 +144,7 @@ export class IncomingMessages implements ResendState {
   /** Called when the connection has ended. */
   end(): void {
     this.#cancelTimeout?.();
+    this.#cancelStuckTimer?.();
   }
 
   onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
@@ -159,6 +175,8 @@ export class IncomingMessages implements ResendState {
     context.counters.messagesIn += 1;
     context.traffic.payloadIn += bytes;
     holding.meter?.countIn(bytes);
+    const isExcess = (this.#pendingAcks?.length ?? 0) > context.limits.inFlightMax;
+    this.#excessBytes = isExcess ? this.#excessBytes + bytes + messageOverheadBytes : 0;
   }
 
   #authorizeAndAccept(packet: PublishPacket, topic: string): 'more' | 'wait' {
@@ -259,19 +277,22 @@ export class IncomingMessages implements ResendState {
   ): Promise<number> {
     const { sessionEntry: entry, terms, context, device } = this.#deps;
     entry.flushBatch();
-    const publish = (outcome: MessageOutcome): { readonly outcome: MessageOutcome; readonly published: Outcome } => {
+    // A report that waits only for its sinks is published now, because a stuck one must not hide it from subscribers.
+    const verdict =
+      typeof decoded === 'string' ? decoded : device?.whenPublished().then((is) => (is ? 'taken' : decoded));
+    const publish = (outcome: MessageOutcome = 'taken'): { readonly published: Outcome } => {
       const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
       // Wrap the promise in an object, so that the next message does not wait until this one is stored.
-      return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
+      return { published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
     };
     // The message of a tenant also waits for that tenant's time slice of the CPU.
-    const orderedPublish = Promise.all([decoded, this.#lastOrderedPublish]).then(([outcome]) =>
+    const orderedPublish = Promise.all([verdict, this.#lastOrderedPublish]).then(([outcome]) =>
       tenantTurnsOf(context.clock).admit(device?.tenant, () => publish(outcome)),
     );
     this.#lastOrderedPublish = orderedPublish;
-    const { outcome, published } = await orderedPublish;
+    const { published } = await orderedPublish;
     if (this.#lastOrderedPublish === orderedPublish) this.#lastOrderedPublish = undefined;
-    return joinOutcomes(outcome, await published, terms);
+    return joinOutcomes(await decoded, await published, terms);
   }
 
   onPubrel(packetId: number): void {
@@ -451,6 +472,7 @@ export class IncomingMessages implements ResendState {
     else if (this.#pendingAcks === undefined) this.#pendingAcks = [ack];
     else this.#pendingAcks.push(ack);
     if (this.#cancelTimeout === undefined) this.#checkTimeout();
+    if (this.#cancelStuckTimer === undefined) this.#watchForStuck();
     if (this.#awaited?.outcome === outcome) {
       this.#awaited.acks.push(ack);
       return;
@@ -458,6 +480,17 @@ export class IncomingMessages implements ResendState {
     const acks = [ack];
     this.#awaited = { outcome, acks };
     void outcome.then((code) => this.#onOutcome(acks, code));
+  }
+
+  /** Checks periodically whether a connection at its limit may be read further. */
+  #watchForStuck(): void {
+    const { context, client } = this.#deps;
+    this.#cancelStuckTimer = undefined;
+    if ((this.#pendingAcks?.length ?? 0) <= context.limits.inFlightMax || !client.isOpen()) return;
+    this.#cancelStuckTimer = context.clock.setTimer(after(context.clock.now(), timeoutTickMs), () => {
+      this.#watchForStuck();
+      client.proceed();
+    });
   }
 
   #beginQos0Wait(): void {
@@ -533,6 +566,11 @@ export class IncomingMessages implements ResendState {
 const invalidDeviceMessage = 'it is not a valid message of a device; the log of the node says why';
 /** Maximum time from a message to its acknowledgement. */
 const acknowledgeMsMax = 60_000;
+/** A message that has waited for this long waits for a stuck sink. Load and the failover from a dead process take less. */
+const stuckAfterMs = 5000;
+/** Memory for the messages that a connection may have beyond `inFlightMax` then, and the overhead of each. */
+const excessBytesMax = 1024 * 1024;
+const messageOverheadBytes = 1024;
 /** Period of the shared timer tick for acknowledgement timeouts. */
 const timeoutTickMs = 1000;
 /**

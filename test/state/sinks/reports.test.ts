@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { readField } from '../../../src/base/errors.ts';
+import { healthOf } from '../../../src/host/node-health.ts';
 import { must } from '../../../src/base/assert.ts';
 import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
 import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
@@ -52,6 +54,39 @@ describe('acknowledged reports', function () {
       return found.map(String);
     };
     assert.deepEqual([await cluster.settle(read()), heardCount], [['0', '1', '2'], 3]);
+  });
+
+  it('reach alarm rules and subscribers while a full stream, which has warned before, holds their device back @slow', async () => {
+    const { cluster } = await startGateways();
+    const node = cluster.node('a');
+    const topics = ['/device/meter/*/message/property/report'];
+    await cluster.settle(node.streams.define('s', { topics, whenFull: 'refuse', retention: { events: 4 } }));
+    const text = `{ name: r, from: '${topics.join()}', each: topic, alarm: { raise: value.properties.level == 99 } }`;
+    await cluster.settle(startRunner(node, yamlToRules(text, node.parts.clock)));
+    const changes: unknown[] = [];
+    node.bus.subscribe('/alarm/**', ({ value }) => void changes.push(readField(value, 'change')));
+    let rawCount = 0;
+    node.bus.subscribe('/mqtt/meter/**', () => void (rawCount += 1));
+    const client = new SimMqttClient(cluster, { clientId: 'one' });
+    const report = (level: number): void => client.publish('meter/m/report', JSON.stringify({ level }), 1);
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    for (let count = 1; count <= 4; count += 1) {
+      report(-count);
+      await cluster.until(() => client.acknowledged.size === count);
+      const warnings = names.flatMap((name) => healthOf(cluster.node(name)).listAllWarnings());
+      const warning = warnings.find(({ subject }) => subject === 'the size of stream s');
+      assert.equal(/at (\d+) %/.exec(warning?.message ?? '')?.[1], count < 2 ? undefined : String(25 * count));
+    }
+    // After its reconnect, the device resends more reports than the broker's in-flight limit, and then the new one.
+    for (let count = 0; count < 100; count += 1) report(1);
+    await cluster.until(() => client.state !== 'connected');
+    report(99);
+    await cluster.pass(3000);
+    rawCount = 0;
+    client.connect('c');
+    await cluster.pass(10_000);
+    assert.deepEqual([changes, rawCount, client.acknowledged.size], [['raised'], 101, 4]);
   });
 
   it('are stored once at QoS 2 behind the gateway, also with a reused packet identifier @slow', async () => {
@@ -169,36 +204,7 @@ describe('acknowledged reports', function () {
     assert.deepEqual((await cluster.settle(devices.read('meter/m'))).properties, {});
   });
 
-  it('are stored once at QoS 2 only on connections that were opened after all brokers had replication @slow', async () => {
-    const { copies: _copies, ...plain } = withReplication(names);
-    const brokers = await startGateways(plain);
-    const { cluster } = brokers;
-    const client = new SimMqttClient(cluster, { clientId: 'one' });
-    for (const name of names) {
-      await cluster.settle(cluster.stop(name));
-      await brokers.start([name], '', withReplication(names));
-      if (name === 'a') client.connect('a');
-      await cluster.pass(10_000);
-    }
-    const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/*/*/message/**'] }));
-    let heard = 0;
-    cluster.node('a').bus.subscribe('/device/*/*/message/**', () => void (heard += 1));
-    const counts: number[] = [];
-    // The second round uses the connection with which the first one has ended.
-    for (const level of [1, 2]) {
-      const [before, { next = 1 }] = [heard, await cluster.settle(stream.info())];
-      client.publish('meter/m/report', `{"level":${level}}`, 2);
-      await cluster.until(() => heard > before);
-      client.drop();
-      await cluster.pass(1000);
-      client.connect('a');
-      await cluster.until(() => client.openCount === 0);
-      counts.push(((await cluster.settle(stream.info())).next ?? 1) - next);
-    }
-    assert.deepEqual(counts, [2, 1]);
-  });
-
-  it('find the alarms and devices from before replication, which is turned on node by node @slow', async () => {
+  it('find the alarms and devices of one replica when their number is raised node by node @slow', async () => {
     const cluster = new SimCluster(1, names);
     const fleet = new SimFleet(cluster);
     const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
@@ -214,7 +220,7 @@ describe('acknowledged reports', function () {
       );
       node.parts.onStop('rule', () => started.stop());
     };
-    const { copies: _copies, ...plain } = withReplication(names);
+    const plain = { ...withReplication(names), copies: 1 } as const;
     await cluster.settle(Promise.all(names.map((name) => start(name, plain))));
     await cluster.pass(4000);
     const ids = ['0', '1', '2', '3', '4', '5'];

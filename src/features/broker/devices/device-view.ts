@@ -177,6 +177,11 @@ export class DeviceView implements DeviceClient {
     return this.#handlers?.isChecking?.() === true;
   }
 
+  /** Resolves with true when the gateway has published the last message, and with false if only its outcome can tell. */
+  async whenPublished(): Promise<boolean> {
+    return !this.isChecking || ((await this.#handlers?.whenPublished?.()) ?? false);
+  }
+
   /**
    * Sends waiting commands, after the client has acknowledged a message of its session. Returns false if no command was
    * pending.

@@ -216,6 +216,12 @@ export interface DeviceClientHandlers {
    */
   isChecking?(): boolean;
   /**
+   * Call it while `isChecking` is true. Resolves when the check of the last message has ended, with true if the message
+   * has been published, so that its outcome only waits for its sinks.
+   * @internal
+   */
+  whenPublished?(): Promise<boolean>;
+  /**
    * Whether the name is certainly that of a device: its product is known, or it has reported to this gateway. On a
    * broker, a topic that only looks like that of a device may be an ordinary one.
    */

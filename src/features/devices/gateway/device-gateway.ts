@@ -277,6 +277,7 @@ export class DeviceGateway implements Startable {
       inbox,
       onMessage: (message) => inbox.onMessage(message),
       isChecking: () => inbox.isWaiting,
+      whenPublished: () => inbox.whenPublished(),
       isDevice: (device) => this.#devices.isDevice(device),
       onSubscribe: (filter, mayOnlyWatch = false) => this.#onSubscribe(client, inbox, filter, mayOnlyWatch),
       onSharedSubscribe: (filter) => (this.#grantFilter(client, inbox, filter) ? 'granted' : 'not-authorized'),

@@ -14,7 +14,7 @@
  */
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
 import { cloneData, findDataError } from '../../../base/data.ts';
-import { errorText } from '../../../base/errors.ts';
+import { errorText, readField } from '../../../base/errors.ts';
 import { findWriteTimeSlice } from '../../../io/transport/write-time-slice.ts';
 import type {
   Decoded,
@@ -79,6 +79,10 @@ export class DeviceInbox {
    * step.
    */
   #waitCount = 0;
+  /** The message that has waited, and that later ones queue behind until it is published. */
+  #blocking: { readonly message: TransportMessage; readonly onPublished: () => void } | undefined;
+  /** Messages with several items. They block later ones until their outcome is known. */
+  #compound: WeakSet<TransportMessage> | undefined;
   #isClosed = false;
   /** True once the client has waited before its first takeover; see `#checkForEnd`. */
   #hasCheckedForEnd = false;
@@ -112,6 +116,11 @@ export class DeviceInbox {
   /** True while messages are queued, for example during a directory lookup. */
   get isWaiting(): boolean {
     return this.#waiting.tail !== undefined;
+  }
+
+  /** Resolves when the last queued message no longer blocks later ones: with true if it has been published. */
+  async whenPublished(): Promise<boolean> {
+    return readField(await this.#waiting.tail, 'isPublished') === true;
   }
 
   get isClosed(): boolean {
@@ -234,18 +243,34 @@ export class DeviceInbox {
     if (this.#waiting.isFull) return this.#refuse(message, 'overloaded', 'too many of its messages wait');
     const cloned = { ...message, payload: new Uint8Array(message.payload) };
     const ready = this.#waiting.needsPause(cloned.payload.length) ? tail.then(this.#deps.pause) : tail;
-    const processMessage = async (): Promise<{ readonly outcome: Outcome }> => {
+    const processMessage = async (): Promise<Handled> => {
       const waitCountBefore = this.#waitCount;
       const outcome = this.#admitChildAndDecode(cloned);
       // The next message waits for the promise of this function. Wrapping the outcome in an object keeps it from also
       // waiting for the confirmation of this message.
-      return { outcome: waitCountBefore === this.#waitCount ? outcome : await outcome };
+      if (waitCountBefore !== this.#waitCount) return this.#awaitPublication(cloned, outcome);
+      return { outcome, isPublished: typeof outcome !== 'string' };
     };
     // `runBacklog` delays the queued message while the node has paused its senders because it is behind.
     const processed = ready.then(() =>
       findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#runInTenantSlice(processMessage)),
     );
     return this.#waiting.track(processed, cloned.topic.length + cloned.payload.length).then(({ outcome }) => outcome);
+  }
+
+  /**
+   * Resolves when a message that had to wait is published, or has its outcome. Later messages must not wait for its
+   * sinks as well: one that is stuck would keep them from all others, such as alarm rules.
+   */
+  #awaitPublication(message: TransportMessage, outcome: Outcome): Promise<Handled> {
+    return new Promise<Handled>((resolve, reject) => {
+      this.#blocking = { message, onPublished: () => resolve({ outcome, isPublished: true }) };
+      Promise.resolve(outcome).then(() => resolve({ outcome, isPublished: false }), reject);
+    }).finally(() => (this.#blocking = undefined));
+  }
+
+  #blockUntilPublished(message: TransportMessage, outcome: Outcome): Outcome {
+    return this.#waiting.track(this.#awaitPublication(message, outcome)).then(() => outcome);
   }
 
   /**
@@ -276,7 +301,7 @@ export class DeviceInbox {
     if (typeof verdict === 'string') return onVerdict(verdict);
     this.#waitCount += 1;
     const outcome = verdict.then((result) => this.#runInTenantSlice(() => onVerdict(result)));
-    return this.#waiting.tail === undefined ? this.#waiting.track(outcome) : outcome;
+    return this.#waiting.tail === undefined ? this.#blockUntilPublished(message, outcome) : outcome;
   }
 
   #decode(message: TransportMessage): Outcome {
@@ -306,6 +331,7 @@ export class DeviceInbox {
       return this.#refuse(message, isOrdinary ? 'topic-invalid' : decoded.fault, decoded.why);
     }
     const isSingleItem = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
+    if (!isSingleItem) (this.#compound ??= new WeakSet()).add(message);
     const waitCountBefore = this.#waitCount;
     const outcome = isSingleItem
       ? this.#onItem(decoded, message)
@@ -319,7 +345,7 @@ export class DeviceInbox {
     // The message had to wait. Make later messages queue behind it, unless a queue exists or their order is irrelevant.
     return typeof outcome === 'string' || this.#waiting.tail !== undefined || message.response !== undefined
       ? outcome
-      : this.#waiting.track(outcome);
+      : this.#blockUntilPublished(message, outcome);
   }
 
   /**
@@ -564,6 +590,8 @@ export class DeviceInbox {
     if (typeof checked === 'string') {
       return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
     }
+    // Later messages continue in a microtask, and so after this one is published.
+    if (this.#blocking?.message === message && this.#compound?.has(message) !== true) this.#blocking.onPublished();
     if (session !== undefined) {
       return publisher.publish(session, devices.describeDevice(session, this.#client), checked, message);
     }
@@ -790,6 +818,9 @@ function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {
 
 /** The outcome of a message, available now or later. */
 type Outcome = MessageOutcome | Promise<MessageOutcome>;
+
+/** A message that no longer blocks later ones. If it `isPublished`, its outcome only waits for the confirmation. */
+type Handled = Readonly<{ outcome: Outcome; isPublished: boolean }>;
 
 /**
  * Whether to skip an item, given the outcome of the items before it. A response often acknowledges the message, so it

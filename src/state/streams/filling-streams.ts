@@ -1,0 +1,42 @@
+import { findTenant, toOwnName } from '../../base/tenant-names.ts';
+import type { Concern } from '../../host/node-health.ts';
+import { retentionOf } from './definition.ts';
+import type { HostedStream } from './hosted-stream.ts';
+import type { LocalStreams } from './local-streams.ts';
+import { partitionOf } from './replication-settings.ts';
+
+/** The used fraction of a limit from which a stream is reported. */
+const warnFraction = 0.5;
+
+/**
+ * Returns a warning for each stream of this leader that will hold devices back when it is full. Bridges and histories
+ * have warnings of their own, because their streams are not changed directly.
+ */
+export function findFillingStreams(local: LocalStreams): readonly Concern[] {
+  return local.names().flatMap((name): readonly Concern[] => {
+    const hosted = /^(?:bridge|history)\./.test(name) ? undefined : local.findHosted(name);
+    const fill = hosted === undefined ? 0 : fillOf(hosted);
+    if (hosted === undefined || fill < warnFraction) return [];
+    const tenant = findTenant(name);
+    const message = `It is at ${Math.min(100, Math.floor(fill * 100))} % of its limit. When it is full, reports on its topics are not acknowledged.`;
+    const remedy = describeRemedy(name, hosted);
+    return [{ kind: 'at-risk', subject: `the size of stream ${name}`, message, remedy, ...(tenant && { tenant }) }];
+  });
+}
+
+function fillOf({ leader: { definition, log } }: HostedStream): number {
+  if (definition.whenFull !== 'refuse' || (definition.topics ?? []).length === 0) return 0;
+  const { bytes = Infinity, events = Infinity } = retentionOf(definition);
+  return Math.max((log.end - log.first) / events, bytes === Infinity ? 0 : log.bytesFrom(log.first) / bytes);
+}
+
+function describeRemedy(name: string, hosted: HostedStream): string {
+  const { definition } = hosted.leader;
+  const stream = toOwnName(partitionOf(definition)?.group ?? name);
+  const consumers = definition.retention?.untilAcknowledged === true ? hosted.sampleConsumerMetrics() : [];
+  const positionOf = (consumer: string): number => hosted.findPosition(consumer) ?? 0;
+  const [slowest] = consumers.map(({ labels }) => labels.consumer).toSorted((a, b) => positionOf(a) - positionOf(b));
+  if (slowest === undefined)
+    return `Raise its retention. To give it up with its records: scalebus stream remove ${stream}`;
+  return `Repair its consumer ${slowest}, or raise its retention. To give up what that has not read: scalebus consumer reset ${stream} ${slowest} --from new`;
+}
