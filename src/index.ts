@@ -276,7 +276,14 @@ export type {
 } from './features/history/api.ts';
 
 // Rules and alarms
-export { type NodeRules, replayRule, type RuleOptions, startRules } from './features/rules/node-rules.ts';
+export {
+  type NodeRules,
+  pauseRule,
+  replayRule,
+  resumeRule,
+  type RuleOptions,
+  startRules,
+} from './features/rules/node-rules.ts';
 export type { RuleReplay } from './features/rules/cluster/rule-results.ts';
 export type { Alarm, AlarmPage, AlarmQuery, Alarms, Mute, MuteChange } from './features/rules/api/rule-state.ts';
 export { clusterAlarms } from './features/rules/cluster/cluster-alarms.ts';

@@ -80,7 +80,7 @@ export function isFromOtherCluster({ headers }: Pick<BusEvent, 'headers'>): bool
 }
 
 /**
- * The header of a device message that an edge has delivered late. It has the time at which the edge received it,
+ * The header of a message that an edge or a backlog has delivered late. It has the time at which it was received,
  * in milliseconds since 1970 by the clock of this cluster. Only nodes can set it.
  */
 export const receivedHeader = 'scalebus-received';
@@ -92,7 +92,7 @@ export function findReceivedMs({ headers }: Pick<BusEvent, 'headers'>): number |
 }
 
 /**
- * The header of a device message from the backlog of an edge that may no longer describe the present, and of what rules
+ * The header of a message from the backlog of an edge or rule that may no longer describe the present, and of what rules
  * publish because of it. A report has it if newer ones follow. Its value is `allOutdated`, or a JSON array with a list
  * for each of those reports: the properties that it replaces. Only nodes can set it.
  */
@@ -100,6 +100,12 @@ export const outdatedHeader = 'scalebus-outdated';
 
 /** The value of `outdatedHeader` for a message that is outdated as a whole. */
 export const allOutdated = 'all';
+
+/** Maximum length of `outdatedHeader`, which must leave space for the other headers of its event. */
+export const outdatedLengthMax = 1024;
+
+/** An event that has waited for this long may be outdated. A failover takes less. */
+export const outdatedAfterMs = 30_000;
 
 /** The stream in which an edge keeps the messages of its devices until its hub has them. */
 export const outboxStream = 'scalebus-edge.outbox';

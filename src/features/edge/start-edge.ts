@@ -5,7 +5,7 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
 import { healthOf } from '../../host/node-health.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { runAlarmChannel } from './alarm-channel.ts';
-import { BacklogIndex } from './outbox/backlog-index.ts';
+import { BacklogIndex } from '../../state/streams/api/backlog-index.ts';
 import { EdgeAgent } from './edge-agent.ts';
 import { runCalls } from './edge-calls.ts';
 import { type ChannelMessage, type EdgeMethods, hubRequestsContract } from './edge-contract.ts';

@@ -181,7 +181,7 @@ export interface RuleCounters {
   forgotten: number;
   /** Keys whose state was reset, because the rule was changed incompatibly. */
   reset: number;
-  /** Events that were dropped while the rule was paused. */
+  /** Events that were dropped during the suspension of a tenant, or during a pause in a cluster without data. */
   paused: number;
 }
 

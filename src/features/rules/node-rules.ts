@@ -27,6 +27,7 @@ const optionFields = fields({
   expressionStepsMax: count({ min: 100_000 }),
 });
 const replayFields = fields({ commands: boolean({ defaultValue: false }) });
+const resumeFields = fields({ discard: boolean({ defaultValue: false }) });
 const filesField = list(text(), { expected: "an array of strings, such as ['cool.yaml']" });
 
 /** Rules that run at one node, together with the other nodes that loaded the same files. */
@@ -36,7 +37,7 @@ export interface NodeRules {
   stats(): readonly RuleStats[];
   /**
    * Unsubscribes, lets running actions finish, and hands the state over. Idempotent. A node that stops does this first.
-   * With replication, reports wait for the rules of a stopped node, but not for rules that were stopped by this call.
+   * In a cluster with data, reports wait for the rules of a stopped node, but not for those that this call has stopped.
    */
   stop(): Promise<void>;
 }
@@ -88,6 +89,35 @@ export async function replayRule(
   const { commands } = readFields(replayFields, options, { ownerName: 'replayRule' });
   const { replayInCluster } = await import('./cluster/rule-service.ts');
   return replayInCluster(toBuiltInNode(node), name, commands);
+}
+
+/**
+ * Pauses a rule on all nodes that run it. Its events wait in its backlog. Rejects with `not-found` for an unknown rule,
+ * and with `unavailable` if a node does not respond, in which case the call should be repeated.
+ */
+export async function pauseRule(node: HostNode, name: string): Promise<void> {
+  await setPaused(node, { name, paused: true, discard: false });
+}
+
+/** Resumes a paused rule, which then catches up with its backlog. Rejects like `pauseRule`. */
+export async function resumeRule(
+  node: HostNode,
+  name: string,
+  options: {
+    /** Deletes the events that wait for the rule, also if it is stuck or full. @defaultValue false */
+    readonly discard?: boolean;
+  } = {},
+): Promise<void> {
+  const { discard } = readFields(resumeFields, options, { ownerName: 'resumeRule' });
+  await setPaused(node, { name, paused: false, discard });
+}
+
+async function setPaused(node: HostNode, request: { name: string; paused: boolean; discard: boolean }): Promise<void> {
+  checkRunning(node);
+  const { pauseAll } = await import('./cluster/rule-service.ts');
+  const { missing } = await pauseAll(toBuiltInNode(node), request);
+  if (missing.length > 0)
+    throw new ClusterError('unavailable', `${missing.join(', ')} did not respond; repeat the call`);
 }
 
 /**

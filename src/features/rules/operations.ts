@@ -13,7 +13,7 @@ import {
   type GuestCommandRuntime,
   type CommandRuntime,
 } from '../../host/commands/command.ts';
-import { positiveInteger, flag, optional, required, unchecked } from '../../host/operations/inputs.ts';
+import { positiveInteger, flag, optional, required, toggle, unchecked } from '../../host/operations/inputs.ts';
 import { defineOperation } from '../../host/operations/operation.ts';
 import { eachPage, page } from '../../host/operations/paging.ts';
 import { contractOf, defineWire, idempotent, type WireInput } from '../../host/operations/wire.ts';
@@ -38,12 +38,13 @@ import { pastOperations } from './dry-run/past-operations.ts';
  * gives `not-found`.
  */
 type ClusterInput<Fields> = Readonly<Fields> & { readonly here?: boolean };
+type PauseRequest = { name: string; paused: boolean; discard?: boolean };
 type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
 
 const list = defineWire(rules, 'list', call<ClusterInput<{ after?: string; limit?: number }>, RulePage>(idempotent));
 const info = defineWire(rules, 'info', call<ClusterInput<{ name: string; key?: string }>, RuleInfo>(idempotent));
-const pause = defineWire(rules, 'pause', call<ClusterInput<{ name: string; paused: boolean }>, Paused>(idempotent));
 const replay = defineWire(rules, 'replay', call<ClusterInput<{ name: string; commands?: boolean }>, RuleReplay>());
+const pause = defineWire(rules, 'pause', call<ClusterInput<PauseRequest>, Paused>(idempotent));
 /** The live trace of a rule: at most 200 entries a second from each node. */
 const tap = defineWire(rules, 'tap', stream<ClusterInput<{ name: string; summary?: boolean }>, RuleActivity>());
 
@@ -133,22 +134,29 @@ export const operations = [
   defineOperation({
     ...manage,
     summary: 'pause a rule on all nodes, or resume it',
-    input: fields({ name: rule, paused: required('false resumes', boolean()) }),
+    input: fields({
+      name: rule,
+      paused: required('false resumes', boolean()),
+      discard: optional('when it resumes, delete the events that wait in its backlog', boolean()),
+    }),
     wire: pause,
     tenants: { input: toClusterRule, output: unchanged },
     http: 'POST /api/rules/pause',
-    audit: ['name', ['paused', 'paused', 'resumed']],
+    audit: ['name', ['paused', 'paused', 'resumed'], ['discard', 'without its backlog', '']],
     commands: ['rule pause', 'rule resume'],
   }),
   defineCommand({
     usage: 'rule pause <name>',
-    summary: 'pause a rule: it drops its events and holds its timers',
-    run: (work, { name }) => pauseRule(work, name, true),
+    summary: 'pause a rule: its events wait in its backlog, and its timers are held',
+    run: (work, { name }) => pauseRule(work, { name, paused: true }),
   }),
   defineCommand({
     usage: 'rule resume <name>',
-    summary: 'resume a paused rule',
-    run: (work, { name }) => pauseRule(work, name, false),
+    summary: 'resume a paused rule, which catches up with its backlog',
+    flags: fields({
+      discard: flag('--discard', 'delete the events that wait for the rule, also if it is stuck or full', toggle),
+    }),
+    run: (work, { name, discard }) => pauseRule(work, { name, paused: false, ...(discard && { discard }) }),
   }),
   defineOperation({
     ...manage,
@@ -390,12 +398,9 @@ function followRule(input: WireInput<typeof tap>, { node, caller }: OperationReq
   });
 }
 
-async function pauseRule(
-  { call: callService, print }: GuestCommandRuntime,
-  name: string,
-  paused: boolean,
-): Promise<void> {
-  const { nodes, missing } = await callService(pause, { name, paused });
+async function pauseRule({ call: callService, print }: GuestCommandRuntime, request: PauseRequest): Promise<void> {
+  const { name, paused } = request;
+  const { nodes, missing } = await callService(pause, request);
   print({ name, paused, nodes, missing }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}`);
   if (missing.length > 0) {
     throw new ClusterError('unavailable', `${missing.join(', ')} did not respond; repeat the command`);

@@ -22,7 +22,7 @@ import { FailureStreak } from './machine/failure-streak.ts';
 import { createRuleCounters } from './rule-counters.ts';
 import { toHeapBytes } from '../../base/heap-bytes.ts';
 import type { TenantQuota } from './quota/tenant-quota.ts';
-import { remedies } from './state/state-capacity.ts';
+import { createFullError, findShortage, remedies } from './state/state-capacity.ts';
 
 /** A failure with its wall-clock time. */
 export interface RuleFailure {
@@ -149,13 +149,13 @@ export class RuleMonitor {
     this.#deps = deps;
   }
 
-  /** Counts and logs a command that was not sent, because its cause has waited at an edge and is outdated. */
+  /** Counts and logs a command that was not sent, because its cause has waited in a backlog and is outdated. */
   skippedCommand(command: string, device: string): void {
     const { logger, clock } = this.#deps;
     this.counters.suppressed += 1;
     this.#skippedCommandLog ??= new LimitedLog(logger, clock);
     this.#skippedCommandLog.warn(
-      'a rule skipped a command, because its cause has waited at an edge and is outdated: check the device',
+      'a rule skipped a command, because its cause has waited in a backlog and is outdated: check the device',
       { rule: this.#rule, command, device },
     );
   }
@@ -242,7 +242,7 @@ export class RuleMonitor {
     this.counters.lost += 1;
     this.#mayHaveLostLog ??= new LimitedLog(logger, clock, 1);
     this.#mayHaveLostLog.warn(
-      'a rule may have lost events: a node has gone, and may have had some to send; a strict rule in a cluster with replication misses no acknowledged report',
+      'a rule may have lost events: a node has gone, and may have had some to send; a rule on nodes with data directories misses no acknowledged report',
       { rule: this.#rule, peer },
     );
   }
@@ -439,10 +439,13 @@ export class RuleMonitor {
   }
 
   /**
-   * Warns the operator that an event was dropped for lack of capacity. The device still gets its acknowledgement, and
-   * will not send the event again. Returns the error for the event.
+   * Warns the operator if `error` says that the rule is full. Call it for what cannot wait in the overflow, such as an
+   * event in a cluster without data.
    */
-  refuse(key: string, why: string, remedy: string): ClusterError {
+  warnIfFull(key: string, error: unknown): void {
+    const shortage = findShortage(error);
+    if (shortage === undefined) return;
+    const { why, remedy } = shortage;
     const { clock, logger, host } = this.#deps;
     const tenant = findTenant(this.#rule);
     this.#refusedCount += 1;
@@ -456,18 +459,14 @@ export class RuleMonitor {
       message: `Rule ${this.#rule} ${why}, so it left out events, and alarms may be missing. Events: ${this.#refusedCount}.`,
       remedy,
     });
-    return new ClusterError('overloaded', `the rule ${why}: ${remedy}`);
   }
 
   /** Records that the latest value of a topic could not be stored. */
   latestFailed(error: unknown, topic: string): void {
     this.report(error);
     if (readField(error, 'code') !== 'overloaded') return;
-    this.refuse(
-      topic,
-      'has no memory left for latest values',
-      this.#quota === undefined ? remedies.latest : remedies.tenant,
-    );
+    const remedy = this.#quota === undefined ? remedies.latest : remedies.tenant;
+    this.warnIfFull(topic, createFullError('has no memory left for latest values', remedy));
   }
 
   /** Warns that an evaluation that cannot yield has exceeded this number of steps. The evaluation continues. */

@@ -55,7 +55,7 @@ export type Replication =
   /** The rule runs on a bus without a node, so it receives no acknowledged events. */
   | { readonly kind: 'standalone' }
   /**
-   * This node runs without replication (`copies`). The rule accepts acknowledged events from nodes that have it, but
+   * This node has no data directory. The rule accepts acknowledged events, but
    * only publishes its outputs.
    */
   | { readonly kind: 'unreplicated'; readonly sink: RuleSink }

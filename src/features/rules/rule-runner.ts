@@ -100,9 +100,9 @@ export class RuleRunner implements Startable {
     return this.#find(name).monitor.watchers.add(watcher);
   }
 
-  /** A paused rule drops the events that this node receives, and its timers are frozen. */
-  pause(name: string, isPaused: boolean): void {
-    this.#find(name).pause(isPaused);
+  /** See `RunningRule.pause`. */
+  pause(name: string, isPaused: boolean, isDiscarded?: boolean): void {
+    this.#find(name).pause(isPaused, isDiscarded);
   }
 
   /** Replays the dead letters of a rule. */

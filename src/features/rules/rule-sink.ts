@@ -2,8 +2,13 @@ import type { BusEvent } from '../../cluster/bus/api.ts';
 import { OwnEvent, SharedEvent } from '../../cluster/bus/event.ts';
 import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.ts';
 import { BoundedMap } from '../../base/collections/bounded-map.ts';
+import type { Clock } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
-import type { Claim, SinkEvent, SinkRole } from '../../state/sinks/api.ts';
+import { outdatedAfterMs, outdatedHeader, receivedHeader } from '../../cluster/access/system-names.ts';
+import type { Claim, RuleBacklog, SinkEvent, SinkRole } from '../../state/sinks/api.ts';
+import { overflowMark, pausedMessage, ruleIdToOverflow } from '../../state/sinks/api/backlog-names.ts';
+import type { RuleMonitor } from './rule-monitor.ts';
+import type { ForwardedEvent } from './state/event-forwarder.ts';
 import type { CompiledRule } from './rule-reader.ts';
 import type { RuleSinks } from './runner-options.ts';
 import type { SharedTable } from './quota/shared-tables.ts';
@@ -21,6 +26,12 @@ export type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void 
 
 type AcceptedIds = SharedTable<Promise<void> | undefined>;
 
+interface RuleSinkDeps {
+  readonly sinks: RuleSinks;
+  readonly clock: Clock;
+  readonly monitor: Pick<RuleMonitor, 'lost'>;
+}
+
 /** Name of the subscription group of a rule. */
 export function groupOf(rule: string): string {
   return `rule/${rule}`;
@@ -31,10 +42,11 @@ export function groupOf(rule: string): string {
  * accepted a report before the device is acknowledged. This class registers the rule as a sink, and passes these events
  * to `RunningRule`, which receives all other events from the bus.
  *
- * While a rule is stuck, its reports are acknowledged anyway and stored in a stream, its backlog. They arrive here
- * later, with their original time.
+ * While a rule is stuck or paused, its reports are acknowledged anyway and stored in a stream, its backlog. A full rule
+ * stores those whose keys do not fit in a second one, its overflow. They arrive here later, with their original time.
  */
 export class RuleSink {
+  readonly #deps: RuleSinkDeps;
   readonly #sinks: RuleSinks;
   readonly #name: string;
   readonly #take: TakeEvent;
@@ -46,20 +58,69 @@ export class RuleSink {
   /** For each backlog event in progress, by id: the time at which it entered the backlog. */
   readonly #backlogTimesMs = new Map<string, number>();
   readonly #id: string;
+  readonly #overflowId: string;
+  /** False for a rule without `from`, whose events come from a schedule or a total. */
+  #hasTopics = false;
+  /**
+   * Events that entered the backlog until this time cause no commands if they are outdated. A pause and a long wait set
+   * it. A failover does not, because it must not change what a rule does.
+   */
+  #staleUntilMs = -Infinity;
+  /** Reused, because a backlog offers the same events to a paused rule several times a second. */
+  #pausedError: ClusterError | undefined;
   /** This node's registration as one that runs the sink. */
   #claim: Claim | undefined;
 
-  constructor(sinks: RuleSinks, name: string, take: TakeEvent, acceptedIds: AcceptedIds = new BoundedMap(idsMax)) {
+  constructor(deps: RuleSinkDeps, name: string, take: TakeEvent, acceptedIds: AcceptedIds = new BoundedMap(idsMax)) {
     this.#acceptedIds = acceptedIds;
-    this.#sinks = sinks;
+    this.#deps = deps;
+    this.#sinks = deps.sinks;
     this.#name = name;
     this.#id = `rule ${name}`;
+    this.#overflowId = ruleIdToOverflow(this.#id);
     this.#take = take;
   }
 
   /** True while acknowledged events wait in the rule's backlog. `undefined` while that is unknown. */
   get hasBacklog(): boolean | undefined {
     return this.#sinks.hasBacklog(this.#id);
+  }
+
+  /** Like `hasBacklog`, for the events whose keys did not fit. */
+  get hasOverflow(): boolean | undefined {
+    return this.#sinks.hasBacklog(this.#overflowId);
+  }
+
+  /** False if the rule has no place for events that must wait, as in a cluster without data. */
+  get canStoreEvents(): boolean {
+    return this.#findBacklog() !== undefined;
+  }
+
+  /** Rejects an event of a paused rule, so that its sender stores it in the backlog. */
+  rejectAsPaused(): never {
+    this.#findBacklog()?.open();
+    throw (this.#pausedError ??= new ClusterError('overloaded', pausedMessage));
+  }
+
+  onResumed(): void {
+    this.#staleUntilMs = this.#deps.clock.wallMs();
+  }
+
+  /** Gives an event from the bus an id, so that it can wait in a backlog. Returns false if the rule can have none. */
+  redeliver({ topic, value, headers, source }: Omit<SinkEvent, 'id'>): boolean {
+    const backlog = this.#findBacklog();
+    backlog
+      ?.redeliver({ topic, value, headers, source })
+      .catch((error: unknown) => this.#deps.monitor.lost(1, ClusterError.from(error, 'internal').message));
+    return backlog !== undefined;
+  }
+
+  /** Stores an event whose key does not fit, for the reason `why`. One that comes from the overflow stays there. */
+  async overflow({ event, takenMs }: ForwardedEvent, id: string, why: string): Promise<void> {
+    const backlog = id.startsWith(overflowMark) ? undefined : this.#findBacklog();
+    if (backlog === undefined) throw new ClusterError('overloaded', why);
+    const { topic, value, headers, source } = event;
+    await backlog.overflow({ topic, value, headers: withReceivedTime(headers, takenMs), source, id });
   }
 
   /**
@@ -74,6 +135,7 @@ export class RuleSink {
    * `roles` names the replicated state of the rule. The rule's own `role` is set only if it is stateful.
    */
   async use({ name, from, role }: CompiledRule, roles: readonly SinkRole[]): Promise<void> {
+    this.#hasTopics = from.length > 0;
     // A scheduled rule receives no events. It is still registered if it has roles, because other nodes must hold its
     // replicas.
     if (from.length === 0 && roles.length === 0) {
@@ -84,13 +146,12 @@ export class RuleSink {
     const take = (delivered: SinkEvent, isOwn?: boolean): Promise<void> | undefined => {
       // The topic does not match if the sender does not know this version yet.
       if (filter?.accepts(delivered.topic) !== true) return undefined;
-      const { headers, source } = delivered;
+      const { source, timeMs } = delivered;
+      const headers = timeMs === undefined ? delivered.headers : this.#toBacklogHeaders(delivered, timeMs);
       const shared = new SharedEvent(delivered.topic, delivered.value, { headers, source, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, delivered.value, filter.patterns) : shared;
       // Only an event from the backlog has a time.
-      if (delivered.timeMs !== undefined) {
-        return this.#takeFromBacklog(event, delivered.id, delivered.timeMs, role !== undefined);
-      }
+      if (timeMs !== undefined) return this.#takeFromBacklog(event, delivered.id, timeMs, role !== undefined);
       if (role === undefined) return this.#takeDeduplicated(event, delivered.id);
       return this.#take(event, delivered.id, isOwn) ?? undefined;
     };
@@ -119,8 +180,21 @@ export class RuleSink {
     else claim.release();
   }
 
+  #findBacklog(): RuleBacklog | undefined {
+    return this.#hasTopics ? this.#sinks.findBacklog(this.#id) : undefined;
+  }
+
+  /** Marks an event from a backlog as an edge marks those of an outage, so that the same code holds their commands. */
+  #toBacklogHeaders({ headers, outdated, id }: SinkEvent, timeMs: number): SinkEvent['headers'] {
+    const nowMs = this.#deps.clock.wallMs();
+    if (nowMs - timeMs > outdatedAfterMs) this.#staleUntilMs = nowMs;
+    if (timeMs > this.#staleUntilMs && !id.startsWith(overflowMark)) return headers;
+    return withReceivedTime(outdated === undefined ? headers : { ...headers, [outdatedHeader]: outdated }, timeMs);
+  }
+
   async #takeFromBacklog(event: BusEvent, id: string, timeMs: number, hasState: boolean): Promise<void> {
-    this.#backlogTimesMs.set(id, timeMs);
+    // The timers of a rule keep running during an overflow, so its events are delayed ones, like those of an edge.
+    if (!id.startsWith(overflowMark)) this.#backlogTimesMs.set(id, timeMs);
     try {
       await (hasState ? this.#take(event, id) : this.#takeDeduplicated(event, id));
     } finally {
@@ -137,4 +211,9 @@ export class RuleSink {
     this.#acceptedIds.set(id, completion);
     return completion;
   }
+}
+
+/** An earlier time stays, because it is that of an edge or of another backlog. */
+function withReceivedTime(headers: SinkEvent['headers'], timeMs: number): SinkEvent['headers'] {
+  return { [receivedHeader]: String(Math.round(timeMs)), ...headers };
 }

@@ -14,7 +14,7 @@ import type { RuleHost } from './state/rule-host.ts';
  * The methods with which a rule registers as a sink and sends to other sinks. A sink is a stream, rule or bridge that
  * must have accepted a device's report before the report is acknowledged.
  */
-export type RuleSinks = Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog'>;
+export type RuleSinks = Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog' | 'findBacklog'>;
 
 export interface RuleRunnerDeps {
   readonly bus: BusApi;
@@ -26,7 +26,7 @@ export interface RuleRunnerDeps {
   /** Undefined if the rules run outside a node. */
   readonly sinks?: RuleSinks | undefined;
   /**
-   * True if the node runs without replication (`copies`). Its rules accept reports from nodes that have it, but store
+   * True if the node has no data directory. Its rules accept acknowledged reports, but store
    * nothing extra for them.
    */
   readonly isUnreplicated?: boolean;

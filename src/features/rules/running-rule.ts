@@ -105,8 +105,9 @@ type YieldedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | u
  * is current when it is dequeued. If `from` changes, the queue of stage 2 is drained first, and the events that wait
  * for attributes are dropped.
  *
- * A running rule can be paused, by a user or by the suspension of its tenant. It stays subscribed, drops its events at
- * stage 4, and its timers are frozen. This is unrelated to long work that yields.
+ * A running rule can be paused. It stays subscribed, its timers are frozen, and stage 4 rejects its events, which then
+ * wait in its backlog. It drops them only in a cluster without data, and while its tenant is suspended. This is
+ * unrelated to long work that yields.
  */
 export class RunningRule {
   readonly monitor: RuleMonitor;
@@ -128,6 +129,8 @@ export class RunningRule {
   /** True if a user has paused the rule, or its tenant is suspended. */
   #isPaused = false;
   #isPausedByUser = false;
+  /** True if the rule misses events of the current pause. Its timers then skip that time. */
+  #missesEvents = false;
   /**
    * True if the rule cannot accept another event now. A stateful rule always can, because its outbox limits its
    * actions.
@@ -197,11 +200,17 @@ export class RunningRule {
     );
   }
 
-  /** Pauses or resumes the rule at a user's request. The rule of a suspended tenant stays paused regardless. */
-  pause(isRequested: boolean): void {
+  /**
+   * Pauses or resumes the rule at a user's request. The rule of a suspended tenant stays paused regardless.
+   * `isDiscarded` means that the events of the pause have been deleted.
+   */
+  pause(isRequested: boolean, isDiscarded = false): void {
     this.#isPausedByUser = isRequested;
-    const isPaused = isRequested || findQuota(this.#parts)?.suspension.isOn === true;
-    if (isPaused !== this.#isPaused) this.keyed?.state.pause(isPaused);
+    const isPaused = isRequested || this.#isSuspended;
+    if (this.#isPaused && !isPaused) this.#sink?.onResumed();
+    const missesEvents = this.#missesEvents || isDiscarded || this.#sink?.canStoreEvents !== true;
+    if (isPaused !== this.#isPaused) this.keyed?.state.pause(isPaused, missesEvents);
+    this.#missesEvents = isPaused && (this.#missesEvents || this.#isSuspended);
     this.#isPaused = isPaused;
     if (this.#subscriptions.size > 0 && this.#sinkStopped === undefined) this.#updateSubscriptions();
   }
@@ -270,10 +279,25 @@ export class RunningRule {
     });
   }
 
+  get #sink(): RuleSink | undefined {
+    const { replication } = this.#parts;
+    return replication.kind === 'standalone' ? undefined : replication.sink;
+  }
+
+  get #isSuspended(): boolean {
+    return findQuota(this.#parts)?.suspension.isOn === true;
+  }
+
   // The stages of an event. Those that a queue calls are fields, so that passing them creates no closure.
 
+  /** Stage 0. An event from the bus must not overtake those in the backlog, so it joins them. */
+  #receivePlain(event: BusEvent): void | Promise<void> {
+    const sink = this.#sink;
+    return sink?.hasBacklog === true && !this.#isSuspended && sink.redeliver(event) ? undefined : this.#receive(event);
+  }
+
   /**
-   * Stage 1. A paused rule does not load the device of an event that it will drop. `isOwn`, which all stages pass on,
+   * Stage 1. A paused rule does not load the device of an event. `isOwn`, which all stages pass on,
    * means that this node created the id and has sent it nowhere else.
    */
   readonly #receive: TakeEvent = (event, id, isOwn) =>
@@ -301,7 +325,7 @@ export class RunningRule {
   /** Stages 4 and 5. An acknowledged event is rejected here if the tenant is out of steps. */
   readonly #process: TakeEvent = (event, id, isOwn) => {
     if (id !== undefined && !this.#isPaused) this.rule.budget?.checkCapacity('event');
-    const result = this.#isPaused ? this.#dropWhilePaused(id) : this.#evaluate(event, id, isOwn);
+    const result = this.#isPaused ? this.#deferWhilePaused(event, id) : this.#evaluate(event, id, isOwn);
     // When a device is removed, the rule deletes its key. If the rule also listens to the topic of the removal, that
     // event would create the key again and restart its timers, so the key is deleted here, after the event.
     if (this.#version.removed.isReceivedAsEvent(event.topic)) {
@@ -363,15 +387,12 @@ export class RunningRule {
     }
   }
 
-  /**
-   * Counts an event that a paused rule drops. The backlog is a stream of events that were acknowledged while the rule
-   * was stuck. An event from there counts as lost: a user who pauses a rule expects to miss new events, but not those.
-   */
-  #dropWhilePaused(id: string | undefined): void {
-    const { replication } = this.#parts;
-    if (id !== undefined && replication.kind !== 'standalone' && replication.sink.findTimeMs(id) !== undefined) {
-      this.monitor.lost(1, 'it was paused while they waited in its backlog');
-    } else this.monitor.counters.paused += 1;
+  /** Leaves an event to the backlog. A suspension drops new events, but none that already wait there. */
+  #deferWhilePaused(event: BusEvent, id: string | undefined): void {
+    const sink = this.#sink;
+    const isDropped = this.#isSuspended && sink?.hasBacklog !== true && sink?.hasOverflow !== true;
+    if (id !== undefined && !isDropped) sink?.rejectAsPaused();
+    if (this.#isSuspended || sink?.redeliver(event) !== true) this.monitor.counters.paused += 1;
   }
 
   /**
@@ -410,7 +431,12 @@ export class RunningRule {
 
   #createReplication({ sinks, clock, isUnreplicated }: RuleRunnerDeps, quota: TenantQuota | undefined): Replication {
     if (sinks === undefined) return { kind: 'standalone' };
-    const sink = new RuleSink(sinks, this.rule.name, this.#receive, quota?.idTables.create(clock));
+    const sink = new RuleSink(
+      { sinks, clock, monitor: this.monitor },
+      this.rule.name,
+      this.#receive,
+      quota?.idTables.create(clock),
+    );
     // Without replication, the rule still accepts acknowledged events from nodes that have it.
     if (isUnreplicated === true) return { kind: 'unreplicated', sink };
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
@@ -572,7 +598,7 @@ export class RunningRule {
     }
     if (from.length > 0) {
       desired.set([placement, ...from].join('\n'), () =>
-        bus.subscribe(from, (event) => this.#receive(event), { ...options, group }),
+        bus.subscribe(from, (event) => this.#receivePlain(event), { ...options, group }),
       );
     }
     // A paused rule sends no commands, so the other side of an edge link must not leave its own to it.

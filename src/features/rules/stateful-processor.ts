@@ -88,6 +88,7 @@ export class StatefulProcessor {
       // correctness to availability, then assumes that there is a backlog, and any other rule assumes that there is
       // none.
       hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
+      overflow: sink,
       findBacklogTimeMs: (id) => sink?.findTimeMs(id),
       hasEventsAwaitingAttributes: () => attributes()?.holdsTaken === true,
       addAttributes: (forwarded) =>

@@ -145,6 +145,8 @@ export interface Sinks extends DurablePublisher {
    * list of sinks may be stale.
    */
   hasBacklog(id: string): boolean | undefined;
+  /** Gives access to the backlogs of a rule. Returns `undefined` if it can have none, as in a cluster without data. */
+  findBacklog(id: string): RuleBacklog | undefined;
   /**
    * Runs `run` when the pending batch of reports is sent to the sinks, so that its writes share that batch. The delay
    * is at most one batching interval (`Beat`), or the longer `lingerMax` if `lingers` is set.
@@ -157,6 +159,18 @@ export interface Sinks extends DurablePublisher {
    * like `publish`.
    */
   keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): DurableOutput;
+}
+
+/** The backlogs of a rule: that for all its events, and its *overflow* for those whose keys do not fit. */
+export interface RuleBacklog {
+  /** Opens the backlog now, and not only after the rule has been stuck for some seconds. */
+  open(): void;
+  /** Delivers an event from the bus to the rule again, as one with an id, which can wait in a backlog. */
+  redeliver(event: Omit<SinkEvent, 'id'>): Promise<void>;
+  /** Stores an event in the overflow. Rejects while that opens or closes, and when it is full. */
+  overflow(event: SinkEvent): Promise<unknown>;
+  /** Deletes the events of both backlogs. */
+  discard(): Promise<void>;
 }
 
 /**
@@ -200,11 +214,12 @@ export interface BacklogStreams {
   define(stream: string): Promise<void>;
   remove(stream: string): Promise<void>;
   append(stream: string, event: SinkEvent, isOnBeat: boolean, key: string | undefined): Promise<unknown>;
-  /** Returns true if this node leads the stream. `isFull` and `read` work only on the leader. */
+  /** Returns true if this node leads the stream. `fillOf` and `read` work only on the leader. */
   isLeader(stream: string): boolean;
   /** Returns the non-empty backlog streams that this node leads. */
   listWaiting(): readonly string[];
-  isFull(stream: string): boolean;
+  /** Returns the used fraction of a backlog's size. From 1 on it is full. */
+  fillOf(stream: string): number;
   /** Reads the oldest unacknowledged events. Returns fewer than `eventsMax` if they are large. */
   read(stream: string, eventsMax: number): Promise<BacklogBatch>;
 }
@@ -212,6 +227,13 @@ export interface BacklogStreams {
 /** Consecutive events of a backlog. */
 export interface BacklogBatch {
   readonly events: readonly BacklogEvent[];
+  /** False once the stream has been removed, or has another leader. */
+  readonly isCurrent: () => boolean;
+  /**
+   * Sets `outdated` on events of this batch. They are compared with the records that the backlog had when that was last
+   * needed, or with `isAfterStall`, with all that it has now.
+   */
+  readonly markOutdated: (events: readonly BacklogEvent[], isAfterStall: boolean) => Promise<readonly BacklogEvent[]>;
   /** Confirms that the sink has accepted all events of the batch. */
   readonly acknowledge: () => Promise<void>;
   /** True if the stream had no further events. */
@@ -221,6 +243,8 @@ export interface BacklogBatch {
 /** An event in a backlog. Its key selects the node of the sink that receives it. */
 export interface BacklogEvent extends SinkEvent {
   readonly key: string | undefined;
+  readonly sequence: number;
+  readonly timeMs: number;
 }
 
 /** The result of `keepOutput`. */
@@ -312,6 +336,8 @@ export interface SinkEvent extends Omit<BusEvent, 'captures'> {
   readonly id: string;
   /** The wall-clock time at which the event was stored in a backlog, if it comes from one. */
   readonly timeMs?: number;
+  /** Set on an event from a backlog that later ones replace, or that is too old. It is a value of `outdatedHeader`. */
+  readonly outdated?: string;
 }
 
 /**

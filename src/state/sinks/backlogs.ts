@@ -1,14 +1,21 @@
 import type { Clock } from '../../base/clock.ts';
-import { ClusterError, errorText, withoutCode } from '../../base/errors.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { sleep } from '../../base/time/waiting.ts';
 import type { NodeHealth } from '../../host/node-health.ts';
 import type { Registry } from '../registry/api.ts';
-import type { BacklogBatch, BacklogEvent, BacklogStreams } from './api.ts';
-import { backlogToSinkId, sinkIdToBacklog } from './api/backlog-names.ts';
+import type { BacklogBatch, BacklogEvent, BacklogStreams, SinkEvent } from './api.ts';
+import {
+  backlogIdToSink,
+  backlogIdToStream,
+  overflowMark,
+  ruleIdToOverflow,
+  streamToBacklogId,
+} from './api/backlog-names.ts';
 import { backlogPath, type BacklogState, sinksRoot } from './sink-entry.ts';
 import type { SinkList } from './sink-list.ts';
 import type { Delivery, StuckDiagnosis } from './sink-queue.ts';
+import { describeBacklog } from './sink-warnings.ts';
 import type { UnacceptedEvents } from './sinks-contract.ts';
 
 export interface BacklogsDeps {
@@ -50,6 +57,8 @@ interface Drain {
    * have appended their queued events.
    */
   closesFromMs: number;
+  /** True if the sink has accepted nothing of the last delivery. */
+  isStalled?: boolean;
   /** True while the loop of rounds runs, so that a tick does not start a second one. */
   isRunning: boolean;
   clearWarning?: () => void;
@@ -77,10 +86,13 @@ const batchEventsMin = 250;
 const batchEventsMax = 2000;
 
 /**
- * Keeps devices working while a rule or bridge is stuck. A report is acknowledged only when each *sink* (a stream, rule
+ * Keeps devices working while a rule or bridge is stuck or paused. A report is acknowledged only when each *sink* (a stream, rule
  * or bridge that selects its topic) has it, so one stuck sink would block all those devices. Its events are therefore
  * stored in a stream, its _backlog_, and acknowledged from there. The leader of that stream delivers them to the sink.
- * A sink's id is a string such as `rule hot`.
+ * A backlog has the id of its sink, a string such as `rule hot`.
+ *
+ * The *overflow* of a full rule has the same states. But no node diverts events to it: the rule itself appends those of
+ * the keys that do not fit (`overflow`), and keeps their order.
  *
  * Invariant: no event goes directly to a sink while an earlier one is in its backlog. The state of each backlog is
  * therefore a registry key, and all nodes hold their events back while it switches between the two paths.
@@ -107,13 +119,16 @@ export class Backlogs {
     this.#deps = deps;
   }
 
-  /** Opens a backlog for a sink, if the sink supports one. */
+  /** Opens a backlog for a stuck sink, if the sink supports one. */
+  openIfSupported(id: string): void {
+    if (Array.from(this.#deps.list.entriesOf(id)).every(([, entry]) => entry.takesBacklog === true)) this.open(id);
+  }
+
   open(id: string): void {
     const { list, streams, clock, logger } = this.#deps;
-    const stream = sinkIdToBacklog(id);
+    const stream = backlogIdToStream(id);
     if (this.#opening.has(id) || (list.backlogs.has(id) && streams.has(stream))) return;
-    const entries = Array.from(list.entriesOf(id), ([, entry]) => entry);
-    if (entries.length === 0 || !entries.every(({ takesBacklog }) => takesBacklog === true)) return;
+    if (!list.newest.has(backlogIdToSink(id))) return;
     // The stream must exist before the key tells other nodes to use it. Logs call a sink a `taker`.
     this.#opening.add(id);
     void streams
@@ -128,9 +143,14 @@ export class Backlogs {
    * Appends an event to the backlog of a sink. Returns `undefined` if the backlog is not open, in which case the event
    * must wait.
    */
-  send(id: string, { event, key, untilMs }: Delivery, hasWaitedForBatch: boolean): Promise<unknown> | undefined {
+  send(
+    id: string,
+    delivery: Pick<Delivery, 'event' | 'key' | 'untilMs'>,
+    hasWaitedForBatch: boolean,
+  ): Promise<unknown> | undefined {
+    const { event, key, untilMs } = delivery;
     const { list, streams } = this.#deps;
-    const stream = sinkIdToBacklog(id);
+    const stream = backlogIdToStream(id);
     if (!this.#isOpen(id)) return undefined;
     // A full backlog rejects device reports, but still takes the outputs of rules, which are recognized by having no
     // deadline. Otherwise a rule that consumes its own outputs would deadlock: to drain its backlog, it must append to
@@ -147,6 +167,15 @@ export class Backlogs {
     });
   }
 
+  /** Appends an event to the overflow of a rule, and opens that if necessary. After a failure, its sender retries. */
+  async overflow(ruleId: string, event: SinkEvent): Promise<unknown> {
+    const id = ruleIdToOverflow(ruleId);
+    this.open(id);
+    const appended = this.send(id, { event, key: undefined, untilMs: 0 }, false);
+    if (appended === undefined) throw new ClusterError('unavailable', 'it is full, and its overflow is not open');
+    return appended;
+  }
+
   /**
    * Advances all backlogs. With `includeOrphans`, also reopens backlog streams that have records but no registry key,
    * as after the loss of the registry.
@@ -154,10 +183,10 @@ export class Backlogs {
   tick(includeOrphans: boolean): void {
     const { list, streams, logger } = this.#deps;
     if (!list.isFresh) return;
-    const orphans = includeOrphans ? streams.listWaiting().flatMap((stream) => backlogToSinkId(stream) ?? []) : [];
+    const orphans = includeOrphans ? streams.listWaiting().flatMap((stream) => streamToBacklogId(stream) ?? []) : [];
     for (const id of orphans) this.open(id);
     for (const [id, drain] of this.#drains) {
-      if (list.backlogs.has(id) && streams.isLeader(sinkIdToBacklog(id))) continue;
+      if (list.backlogs.has(id) && streams.isLeader(backlogIdToStream(id))) continue;
       drain.clearWarning?.();
       this.#drains.delete(id);
     }
@@ -166,25 +195,35 @@ export class Backlogs {
     }
   }
 
-  /** Discards the backlog of a deleted sink. */
-  async remove(id: string): Promise<void> {
-    const { streams, logger } = this.#deps;
-    const stream = sinkIdToBacklog(id);
-    if (!streams.has(stream)) return;
-    // Every node of the sink does this, so the stream may already be gone.
-    await streams.remove(stream).catch((error: unknown) => logger.info('a backlog was not removed', { stream, error }));
+  /** Deletes the events that wait for a rule. If it still exists, its backlogs continue empty and then close. */
+  async discard(ruleId: string): Promise<void> {
+    const { streams } = this.#deps;
+    for (const stream of [ruleId, ruleIdToOverflow(ruleId)].map(backlogIdToStream)) {
+      if (!streams.has(stream)) continue;
+      await streams.remove(stream).catch((error: unknown) => {
+        if (readField(error, 'code') !== 'not-found') throw error;
+      });
+    }
+  }
+
+  /** Discards the backlogs of a deleted rule. */
+  async remove(ruleId: string): Promise<void> {
+    await this.discard(ruleId).catch((error: unknown) =>
+      this.#deps.logger.info('a backlog was not removed', { taker: ruleId, error }),
+    );
   }
 
   /**
-   * Deletes the registry key of a deleted sink's backlog, but retains its stream. If the sink is restored, `tick` finds
-   * the records.
+   * Deletes the registry keys of a deleted rule's backlogs, but retains their streams. If the rule is restored, `tick`
+   * finds the records.
    */
-  async detach(id: string): Promise<void> {
+  async detach(ruleId: string): Promise<void> {
     const { list, logger } = this.#deps;
-    if (!list.backlogs.has(id)) return;
-    await this.#write(id, undefined, list.revisionOf(backlogPath(id))).catch((error: unknown) =>
-      logger.info('a backlog was not ended', { taker: id, error }),
-    );
+    for (const id of [ruleId, ruleIdToOverflow(ruleId)].filter((one) => list.backlogs.has(one))) {
+      await this.#write(id, undefined, list.revisionOf(backlogPath(id))).catch((error: unknown) =>
+        logger.info('a backlog was not ended', { taker: id, error }),
+      );
+    }
   }
 
   stop(): void {
@@ -198,12 +237,12 @@ export class Backlogs {
 
   async #advance(id: string): Promise<void> {
     const { list, streams, clock } = this.#deps;
-    const stream = sinkIdToBacklog(id);
+    const stream = backlogIdToStream(id);
     // The stream was removed. If the sink still exists, create an empty stream, whose leader then closes the backlog
     // normally.
     if (!streams.has(stream)) {
       // `newest` has the latest registry entry of each existing sink.
-      if (list.newest.has(id)) {
+      if (list.newest.has(backlogIdToSink(id))) {
         this.open(id);
         return;
       }
@@ -231,7 +270,7 @@ export class Backlogs {
    * follow immediately.
    */
   async #round(id: string, drain: Drain): Promise<boolean> {
-    const { list, streams, clock, waitForAllNodes } = this.#deps;
+    const { list, streams, clock, health, diagnose, waitForAllNodes } = this.#deps;
     const [state, revision] = [list.backlogs.get(id), list.revisionOf(backlogPath(id))];
     if (state === undefined || !this.#isCurrent(id, drain)) return false;
     // In the states `opening` and `closing`, first wait until all nodes hold their events back.
@@ -240,10 +279,11 @@ export class Backlogs {
     // Nothing is delivered while the backlog opens. That counts as `stuck`, so that the next state is `open` or `full`.
     const progress = state === 'opening' ? 'stuck' : await this.#drainSome(id, drain);
     if (!this.#isCurrent(id, drain)) return false;
-    let next: BacklogState | undefined = streams.isFull(sinkIdToBacklog(id)) ? 'full' : 'open';
+    const fill = streams.fillOf(backlogIdToStream(id));
+    let next: BacklogState | undefined = fill >= 1 ? 'full' : 'open';
     if (progress === 'caught-up' && state === 'closing') next = undefined;
     else if (progress === 'caught-up' && clock.now() >= drain.closesFromMs) next = 'closing';
-    this.#raiseWarning(id, drain, next === 'full');
+    drain.clearWarning = health.raise(describeBacklog(id, fill, drain.cause, diagnose(backlogIdToSink(id))));
     if (next !== state) await this.#write(id, next, revision);
     return next === 'closing' || progress === 'behind';
   }
@@ -253,18 +293,21 @@ export class Backlogs {
    * time of the call.
    */
   async #drainSome(id: string, drain: Drain): Promise<'caught-up' | 'behind' | 'stuck'> {
-    const { streams, clock, deliver } = this.#deps;
-    const stream = sinkIdToBacklog(id);
+    const { streams, clock } = this.#deps;
+    const stream = backlogIdToStream(id);
     const untilMs = clock.now() + roundMs;
     while (clock.now() < untilMs && this.#isCurrent(id, drain)) {
+      // The events of a discarded backlog must not reach the sink.
+      if (drain.batch?.isCurrent() === false) drain.batch = undefined;
       const isFreshRead = drain.batch === undefined;
       const batch = drain.batch ?? (await streams.read(stream, drain.eventsMax));
-      const { indexes: unacceptedIndexes, cause } = await deliver(id, batch.events);
+      const { indexes: unacceptedIndexes, cause } = await this.#deliver(id, batch, drain.isStalled === true);
       const unaccepted = new Set(unacceptedIndexes);
       drain.cause = cause;
       drain.batch =
         unaccepted.size === 0 ? undefined : { ...batch, events: batch.events.filter((_, at) => unaccepted.has(at)) };
-      if (unaccepted.size > 0 && unaccepted.size === batch.events.length) {
+      drain.isStalled = unaccepted.size > 0 && unaccepted.size === batch.events.length;
+      if (drain.isStalled) {
         drain.eventsMax = batchEventsMin;
         return 'stuck';
       }
@@ -277,26 +320,19 @@ export class Backlogs {
     return 'behind';
   }
 
-  #isCurrent(id: string, drain: Drain): boolean {
-    return !this.#isStopped && this.#drains.get(id) === drain;
+  async #deliver(id: string, batch: BacklogBatch, isAfterStall: boolean): Promise<UnacceptedEvents> {
+    const sinkId = backlogIdToSink(id);
+    const events = sinkId.startsWith('rule ') ? await batch.markOutdated(batch.events, isAfterStall) : batch.events;
+    if (!batch.isCurrent()) return failAll(events, 'its backlog has moved');
+    if (sinkId === id) return this.#deps.deliver(id, events);
+    return this.#deps.deliver(
+      sinkId,
+      events.map((event) => ({ ...event, id: overflowMark + event.id })),
+    );
   }
 
-  #raiseWarning(id: string, drain: Drain, isFull: boolean): void {
-    const { health, diagnose } = this.#deps;
-    const [stream, diagnosis] = [sinkIdToBacklog(id), diagnose(id)];
-    // `isAway` means that the nodes of the sink are offline, rather than running but stuck.
-    const cause = diagnosis === undefined ? 'no node runs it' : diagnosis.isAway ? diagnosis.cause : drain.cause;
-    const effect = isFull ? 'It is full, so new reports are not acknowledged.' : 'New reports are acknowledged.';
-    const pauseAdvice = id.startsWith('rule ') ? ' Do not pause it, because that drops them.' : '';
-    const nodes = diagnosis?.nodes?.join(', ') ?? '';
-    const startAdvice = `Start a node that runs ${id}${nodes === '' ? '' : ` (${nodes})`}.`;
-    const repairAdvice = cause === undefined ? 'Wait for it.' : `Repair what ${id} waits for.`;
-    drain.clearWarning = health.raise({
-      kind: 'stopped',
-      subject: `the backlog of ${id}`,
-      message: `${effect} Those that it has wait in the stream ${stream}: ${cause ?? 'it is catching up'}`,
-      remedy: `${diagnosis?.isAway === false ? repairAdvice : startAdvice} It then gets them in their order.${pauseAdvice} To give them up: scalebus stream remove ${stream}`,
-    });
+  #isCurrent(id: string, drain: Drain): boolean {
+    return !this.#isStopped && this.#drains.get(id) === drain;
   }
 
   /**
@@ -315,7 +351,7 @@ export class Backlogs {
       // the old one. The condition that the backlog's key is absent does not prevent that, because it also holds in the
       // new registry. So also require that one of the sink's own keys is unchanged. A condition on the root key would
       // work too, but every backlog writes that key, so concurrent changes would conflict.
-      const [entry] = list.entriesOf(id);
+      const [entry] = list.entriesOf(backlogIdToSink(id));
       if (entry === undefined) return;
       conditions.push({ path: entry[0], revision: list.revisionOf(entry[0]) });
     }

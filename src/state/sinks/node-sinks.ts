@@ -62,6 +62,7 @@ import type {
   KeepOptions,
   KeepOutcome,
   DurableOutput,
+  RuleBacklog,
   SenderPace,
   ServedStreams,
   Sink,
@@ -339,6 +340,10 @@ export class NodeSinks implements Sinks, SinkDirectory {
   hasBacklog(id: string): boolean | undefined {
     // With a stale list, the absence of a backlog is uncertain, which gives `undefined`.
     return this.#list.backlogs.has(id) || (!this.isDurable || this.#list.isFresh ? false : undefined);
+  }
+
+  findBacklog(id: string): RuleBacklog | undefined {
+    return this.#phase.kind === 'running' ? this.#sender.findBacklog(id) : undefined;
   }
 
   // Changing the list

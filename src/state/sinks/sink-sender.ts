@@ -7,13 +7,13 @@ import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.ts';
 import type { CallOptions } from '../../cluster/rpc/service-types.ts';
 import { healthOf } from '../../host/node-health.ts';
 import type { FeatureHost } from '../../host/feature.ts';
-import type { BacklogEvent, SinkEvent, ServedStreams, DeliveryCallbacks } from './api.ts';
+import type { BacklogEvent, RuleBacklog, SinkEvent, ServedStreams, DeliveryCallbacks } from './api.ts';
 import { type Backlogs, failAll } from './backlogs.ts';
 import type { EventIds } from './event-ids.ts';
 import type { OwnSinks } from './own-sinks.ts';
 import { type GroupSink, isGroupSink, type SinkEntry } from './sink-entry.ts';
 import type { SinkList } from './sink-list.ts';
-import { type Delivery, type StuckDiagnosis, SinkQueue, type SinkScheduling } from './sink-queue.ts';
+import { Delivery, type StuckDiagnosis, SinkQueue, type SinkScheduling } from './sink-queue.ts';
 import type { SinkReceiver } from './sink-receiver.ts';
 import type { UnacceptedEvents, SinksClient } from './sinks-contract.ts';
 
@@ -33,7 +33,7 @@ export interface SinkSenderDeps {
   /** The sinks that run on this node. */
   readonly localSinks: Pick<OwnSinks, 'find'>;
   readonly receiver: Pick<SinkReceiver, 'receiveLocal'>;
-  readonly eventIds: Pick<EventIds, 'isOwn'>;
+  readonly eventIds: Pick<EventIds, 'create' | 'isOwn'>;
   readonly client: () => SinksClient;
   readonly findStreamAccess: () => StreamAccess | undefined;
   /** Whether the leader of a stream may delay a batch of this node, to store it together with those of other nodes. */
@@ -47,6 +47,8 @@ export interface SinkSenderDeps {
  * again.
  */
 const attemptTimeoutMs = 3000;
+/** How long an event from the bus may wait for the backlog of its rule. It covers a failover. */
+const redeliveryMs = 20_000;
 const resolved = Promise.resolve();
 
 /**
@@ -103,6 +105,25 @@ export class SinkSender {
     return { indexes: results.flatMap(({ indexes }) => indexes), cause };
   }
 
+  findBacklog(id: string): RuleBacklog | undefined {
+    const { host, list, eventIds, findStreamAccess } = this.#deps;
+    const [sink, backlogs] = [list.newest.get(id), findStreamAccess()?.backlogs];
+    if (sink === undefined || backlogs === undefined) return undefined;
+    return {
+      open: () => backlogs.open(id),
+      overflow: (event) => backlogs.overflow(id, event),
+      discard: () => backlogs.discard(id),
+      redeliver: (event) =>
+        new Promise((resolve, reject) => {
+          const withId = { ...event, id: eventIds.create(event.topic, undefined) };
+          const untilMs = host.environment.clock.now() + redeliveryMs;
+          this.queueOf(sink).add(
+            new Delivery(withId, undefined, untilMs, (error) => (error ? reject(error) : resolve())),
+          );
+        }),
+    };
+  }
+
   /** Updates the queues. Call it after each change of the list. Events for a removed sink count as delivered. */
   onListChanged(): void {
     const { list } = this.#deps;
@@ -131,7 +152,7 @@ export class SinkSender {
       scheduling: this.#createScheduling(sink),
       diagnose: () => explain(list.newest.get(id) ?? sink),
       send: (delivery, isFirst, callbacks) => this.#send(id, delivery, isFirst, callbacks),
-      onStuck: () => findStreamAccess()?.backlogs.open(id),
+      onStuck: () => findStreamAccess()?.backlogs.openIfSupported(id),
     });
     this.#queues.set(id, queue);
     return queue;

@@ -2,7 +2,9 @@
  * Explains to the operator why device reports are not acknowledged. A report waits for each *sink*, which is a stream,
  * rule or bridge that selects its topic, so one sink that is down or stuck holds back all those devices.
  */
+import { findTenant, toOwnName } from '../../base/tenant-names.ts';
 import type { Concern } from '../../host/node-health.ts';
+import { backlogIdToSink, backlogIdToStream, pausedMessage } from './api/backlog-names.ts';
 import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.ts';
 import type { StuckDiagnosis } from './sink-queue.ts';
 
@@ -50,6 +52,42 @@ export function explainStuckSink(
     cause: 'it does not answer in time',
     remedy: `${adviceStart} the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${startAdvice} Reports then resume automatically.`,
     isAway: false,
+  };
+}
+
+/**
+ * Returns the warning about a backlog, which lasts as long as the backlog does. `fill` is the used fraction of its
+ * size, `rejection` the last error of its sink, and `diagnosis` is `undefined` if no node runs that sink.
+ */
+export function describeBacklog(
+  id: string,
+  fill: number,
+  rejection: string | undefined,
+  diagnosis: StuckDiagnosis | undefined,
+): Concern {
+  const [stream, sink] = [backlogIdToStream(id), backlogIdToSink(id)];
+  const name = sink.slice(sink.indexOf(' ') + 1);
+  const isRunning = diagnosis?.isAway === false;
+  const cause = isRunning ? rejection : (diagnosis?.cause ?? 'no node runs it');
+  const effect =
+    fill >= 1
+      ? 'It is full, so new reports are not acknowledged.'
+      : `New reports are acknowledged until it is full, and it is at ${Math.floor(fill * 100)} %.`;
+  const resume = `scalebus rule resume ${toOwnName(name)}`;
+  const nodes = diagnosis?.nodes?.join(', ') ?? '';
+  let advice = `Repair what ${sink} waits for.`;
+  if (!isRunning) advice = `Start a node that runs ${sink}${nodes === '' ? '' : ` (${nodes})`}.`;
+  else if (cause === undefined) advice = 'Wait for it.';
+  else if (cause === pausedMessage) advice = `Run ${resume}.`;
+  else if (sink !== id) advice = `Make room for more keys in ${sink}.`;
+  const discard = isRunning && sink.startsWith('rule ') ? `${resume} --discard` : `scalebus stream remove ${stream}`;
+  const tenant = findTenant(name);
+  return {
+    // The `at-risk` warnings of a tenant do not fail the status of the operator.
+    ...(tenant === undefined ? { kind: 'stopped' } : { kind: 'at-risk', tenant }),
+    subject: `the ${sink === id ? 'backlog' : 'overflow'} of ${sink}`,
+    message: `${effect} Those that it has wait in the stream ${stream}: ${cause ?? 'it is catching up'}`,
+    remedy: `${advice} It then gets them in their order. To give them up: ${discard}`,
   };
 }
 

@@ -28,6 +28,7 @@ async function startRule(text: string, options: RuleRunnerOptions = {}): Promise
     keepOutput: () => ({ reached: 1, outcome: new Promise(() => undefined) }),
     keep: () => assert.fail(),
     hasBacklog: () => false,
+    findBacklog: () => undefined,
     isNeeded: () => true,
     mayBeListed: () => true,
     remove: done,

@@ -99,17 +99,6 @@ describe('the guarantees of an acknowledgement', function () {
     assert.deepEqual([await site.loading(read('c')), client.closed], [[1, 2], false]);
   });
 
-  it('without replication a report is acknowledged although a stream refuses it @slow', async () => {
-    site = await TenantSite.start({}, ['b', 'c']);
-    const { plant, node } = site;
-    const full = { topics: [reports], whenFull: 'refuse', retention: { events: 1 } } as const;
-    await plant.settle((await plant.settle(node.streams.define('full', full))).append('first'));
-    const client = await site.connect('root', 'b1', {}, 'b:1883');
-    client.send({ ...toReport(1, 1), qos: 1 });
-    await plant.pass(500);
-    assert.deepEqual(client.take(), ['puback 1 0x0']);
-  });
-
   async function start(options: NodeOptions = {}): Promise<void> {
     site = await TenantSite.start({ copies: 3, ...options }, ['b', 'c']);
     assert.equal((await site.apply('root', ...documents)).status, 200);

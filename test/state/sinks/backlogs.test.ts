@@ -275,23 +275,6 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([await keys(), outputs.length], [[], 80]);
   });
 
-  it('is counted as lost when its rule is paused @slow', async () => {
-    await startRule('a', passOn);
-    cluster.kill('a', 'reset');
-    assert.equal((await keep('b', 0)).kind, 'kept');
-    const node = cluster.node('c');
-    const startPaused = async (): Promise<StartedRunner> => {
-      const started = await startRunner(node, yamlToRules(passOn, node.parts.clock));
-      started.runner.pause('r', true);
-      return started;
-    };
-    const { runner } = await cluster.settle(startPaused());
-    await endOfBacklog();
-    assert.equal((await keep('b', 1)).kind, 'kept');
-    const { lost, paused } = must(runner.stats()[0], 'a rule').counters;
-    assert.deepEqual([outputs, lost, paused], [[], 1, 1]);
-  });
-
   async function claim(take: (event: SinkEvent) => Promise<unknown> | undefined): Promise<void> {
     const sink = { kind: 'rule', name: 'r', patterns: ['/in/**'], group: 'g', takesBacklog: true, take } as const;
     cluster.node('a').bus.subscribe('/in/**', () => undefined, { group: { name: 'g', strategy: 'oldest' } });

@@ -195,27 +195,6 @@ describe('the handling of sinks that change or fail', function () {
     return changes;
   }
 
-  it('waits for the stream of a node without replication, until that node removes it @slow', async () => {
-    const { copies: _copies, ...plain } = withReplication(names);
-    const startPlain = async (): Promise<void> => {
-      await cluster.settle(cluster.start('a', plain));
-      await cluster.pass(3000);
-    };
-    await cluster.settle(cluster.stop('a'));
-    await startPlain();
-    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
-    await cluster.pass(1000);
-    assert.equal((await keep('b', 1)).kind, 'kept');
-    assert.equal((await cluster.settle(cluster.node('a').streams.list()))[0]?.next, 2);
-    cluster.kill('a', 'reset');
-    await cluster.pass(3000);
-    assert.equal((await keep('b', 2, 1000)).kind, 'retry');
-    await startPlain();
-    await cluster.settle(cluster.node('a').streams.remove('s'));
-    await cluster.pass(3000);
-    assert.equal(sinksOf('b').isNeeded('/in/x'), false);
-  });
-
   it('rejects a report for which the condition of a bridge throws @slow', async () => {
     await apply(bridgeOn('a').replace('[/in/**]', "[{ from: /in/**, where: 'value.level > 1' }]"));
     assert.deepEqual([(await keep('b', { level: 2 })).kind, (await keep('b', 'text')).kind], ['kept', 'refused']);

@@ -138,7 +138,7 @@ describe('state/sinks', () => {
     const started = await cluster.settle(startRule('a', passOn));
     started.runner.pause('pass', true);
     assert.equal(await keep('b', 1), 'kept');
-    assert.equal(started.runner.stats()[0]?.counters.paused, 1);
+    assert.equal(started.runner.stats()[0]?.counters.in, 0);
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
     await cluster.settle(started.stop('ended'));
     await cluster.settle(cluster.node('c').streams.remove('s'));

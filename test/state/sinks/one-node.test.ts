@@ -157,9 +157,4 @@ describe('one node with copies: 1', function () {
     cluster.kill('a', 'reset');
     await assertAllKept('b');
   });
-
-  it('does not start without a registry', async () => {
-    ({ cluster } = new SimBrokers(1, ['a']));
-    await assert.rejects(cluster.start('a', { data: '/data', copies: 1 }), /copies: 1 needs .* give registry: true/);
-  });
 });

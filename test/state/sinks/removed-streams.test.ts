@@ -16,23 +16,6 @@ async function begin(settings: StreamSettings): Promise<void> {
   await nodes.cluster.pass(1000);
 }
 
-/** Only the leader runs without replication. */
-async function beginWithPlainLeader(more: { copies?: 2 } = {}): Promise<void> {
-  nodes = new ReplicaCluster(names);
-  await nodes.start('a');
-  nodes.options = { copies: 3 };
-  await nodes.start('b', 'c');
-  await nodes.define('a', { topics, ...more });
-  await nodes.cluster.pass(1000);
-  assert.equal(isNeeded('b'), true);
-}
-
-/** Returns a function that counts the warnings of node b about reports, from now on. */
-function watchWarnings(): () => number {
-  const warn = mock.method(nodes.cluster.node('b').parts.logger, 'warn');
-  return () => warn.mock.calls.filter((call) => call.arguments[0].includes('reports wait')).length;
-}
-
 async function keep(node: string, topic = '/in/x'): Promise<string> {
   const durablePublisher = must(durablePublisherOf(nodes.cluster.node(node)), 'a durable publisher');
   return (await nodes.cluster.settle(durablePublisher.keep(topic, 1, { timeoutMs: 1000 }))).kind;
@@ -97,44 +80,6 @@ describe('the entry of a stream in the sink list', () => {
     await nodes.start('a');
     await nodes.cluster.pass(8000);
     assert.equal(await keep('c'), 'retry');
-  });
-
-  it('is deleted when a leader without replication returns after a removal that no other node saw', async () => {
-    await beginWithPlainLeader();
-    nodes.cluster.network.faults.partition(['a'], ['b', 'c']);
-    await interruptRemoval();
-    nodes.cluster.network.faults.heal();
-    nodes.options = {};
-    await nodes.start('a');
-    await nodes.cluster.pass(8000);
-    assert.equal(await keep('b'), 'kept');
-  });
-
-  it('is deleted with a warning while a leader without replication has an empty data directory instead of its own', async () => {
-    await beginWithPlainLeader();
-    const countWarnings = watchWarnings();
-    const disk = nodes.cluster.disk('a');
-    const backup = disk.backUp();
-    nodes.options = {};
-    for (const isEmpty of [true, false]) {
-      nodes.cluster.kill('a', 'reset');
-      if (isEmpty) disk.erase();
-      else disk.restore(backup);
-      await nodes.start('a');
-      await nodes.cluster.pass(5000);
-      assert.deepEqual([countWarnings(), isNeeded('b')], [1, !isEmpty]);
-    }
-    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
-    await nodes.cluster.pass(3000);
-    assert.deepEqual([countWarnings(), isNeeded('b')], [1, false]);
-  });
-
-  it('is deleted without a warning when such a leader removes a replicated stream', async () => {
-    await beginWithPlainLeader({ copies: 2 });
-    const countWarnings = watchWarnings();
-    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
-    await nodes.cluster.pass(3000);
-    assert.deepEqual([countWarnings(), isNeeded('b')], [0, false]);
   });
 
   it('changes at most every 10 s while two leaders in a partition reach the registry', async () => {

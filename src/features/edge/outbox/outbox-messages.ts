@@ -27,9 +27,6 @@ export interface OutboxEntry {
   readonly outdated?: string | undefined;
 }
 
-/** Maximum length of `OutboxEntry.outdated`, which must leave space for the other headers of its event. */
-export const outdatedLengthMax = 1024;
-
 /** A response of the hub to events from the outbox. */
 export type OutboxResponse =
   | { readonly kind: 'receipt'; readonly attempt: number; readonly sequence: number }

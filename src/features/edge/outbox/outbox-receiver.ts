@@ -3,13 +3,13 @@ import { ClusterError, readField } from '../../../base/errors.ts';
 import { toHeapBytes } from '../../../base/heap-bytes.ts';
 import type { Principal } from '../../../cluster/access/principal.ts';
 import { isLabelSelector } from '../../../cluster/access/scope.ts';
-import { outdatedHeader, receivedHeader } from '../../../cluster/access/system-names.ts';
+import { outdatedHeader, outdatedLengthMax, receivedHeader } from '../../../cluster/access/system-names.ts';
 import type { PackedPublishOptions } from '../../../cluster/bus/publish-options.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
 import { perNode } from '../../../host/host-of.ts';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 import { ensureDirectory, knowsLabels } from '../../devices/api/follow-labels.ts';
-import { type OutboxEntry, type OutboxResponse, outboxWindow, outdatedLengthMax } from './outbox-messages.ts';
+import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.ts';
 
 /** An event of an edge as the hub publishes it. */
 export interface AdmittedEvent {

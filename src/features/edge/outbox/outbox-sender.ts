@@ -17,7 +17,7 @@ import type { Counter } from '../../../io/metrics/api.ts';
 import type { StreamEvent, StreamGap } from '../../../state/streams/api.ts';
 import type { NodeStreams } from '../../../state/streams/api/engine.ts';
 import type { ByteThrottle } from '../byte-throttle.ts';
-import type { BacklogIndex } from './backlog-index.ts';
+import type { BacklogIndex } from '../../../state/streams/api/backlog-index.ts';
 import type { HubClock } from './hub-clock.ts';
 import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.ts';
 import { toOutboxTopics } from './outbox-topics.ts';

@@ -16,6 +16,7 @@ import { after as later } from '../../../base/clock.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
 import { checkFlag, checkInteger, optionError } from '../../../base/option-checks.ts';
 import { findHint } from '../check/rule-hints.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
 import { finishWithPauses, type Sliced } from '../../../base/time/slices.ts';
 import { createYield } from '../../../base/time/turns.ts';
 import { shareOfHeap } from '../../../base/heap-table.ts';
@@ -79,10 +80,11 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         return here ? { rules: rules.rows(after, limit + 1), missing: [] } : listAll(node, after, limit);
       },
       info: (query) => (query.here === true ? rules.info(query.name, query.key) : gatherInfo(node, query)),
-      pause: ({ name, paused, here = false }) => {
+      pause: ({ name, paused, discard = false, here = false }) => {
         checkFlag('paused', paused);
-        if (!here) return pauseAll(node, name, paused);
-        rules.pause(name, paused);
+        checkFlag('discard', discard);
+        if (!here) return pauseAll(node, { name, paused, discard });
+        rules.pause(name, paused, discard);
         return { nodes: [node.name], missing: [] };
       },
       replay: ({ name, commands = false, here = false }) => {
@@ -186,9 +188,19 @@ async function gatherInfo(node: HostNode, query: { readonly name: string; readon
     : { ...info, hint: `the rule has another text on ${nodesWithOtherText.join(', ')}` };
 }
 
-async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
+export async function pauseAll(
+  node: HostNode,
+  request: { readonly name: string; readonly paused: boolean; readonly discard: boolean },
+): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
+  const { name, paused, discard } = request;
+  if (discard) {
+    if (paused) throw new ClusterError('invalid-options', 'discard belongs to a resume: give paused: false');
+    // Delete nothing for a request that fails because no node runs the rule.
+    await gatherInfo(node, { name });
+    await nodeSinksOf(node).findBacklog(`rule ${name}`)?.discard();
+  }
   const { responses: answers, missing } = await callAll(node, (options) =>
-    node.rpc.client(ruleContract).pause({ name, paused, here: true }, options),
+    node.rpc.client(ruleContract).pause({ ...request, here: true }, options),
   );
   if (answers.length === 0) throw noResponseError(name, missing);
   return { nodes: answers.flatMap(({ nodes }) => nodes), missing };

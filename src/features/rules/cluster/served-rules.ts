@@ -119,9 +119,9 @@ export class ServedRules {
     return describeFlow(text, { ...builtInSteps, ...this.language.steps });
   }
 
-  pause(name: string, isPaused: boolean): void {
+  pause(name: string, isPaused: boolean, isDiscarded?: boolean): void {
     // `#find` throws if the rule is unknown.
-    for (const { runner } of this.#rules.get(name) ?? [this.#find(name)]) runner.pause(name, isPaused);
+    for (const { runner } of this.#rules.get(name) ?? [this.#find(name)]) runner.pause(name, isPaused, isDiscarded);
     this.#stopPauseResponder(name);
     const group = { name: pauseGroup, strategy: 'local-first' } as const;
     if (isPaused) {

@@ -57,9 +57,9 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
       sinks.claim({
         ...sink,
         patterns: toClusterPatterns(tenant, patterns),
-        // An operator's rule that is stuck stores its reports on disk, in a backlog stream. Tenants have no disk quota,
-        // so this is turned off for them. Their reports are queued within the tenant's memory limit (`ruleMax`), and
-        // beyond it, the tenant's own devices get backpressure.
+        // Tenants have no disk quota, so their rules get a backlog only when they are paused or full. The reports of a
+        // stuck one are queued within the tenant's memory limit (`ruleMax`), and beyond it, the tenant's own devices
+        // get backpressure.
         takesBacklog: undefined,
         take: (event) => {
           const topic = findOwnTopic(tenant, event.topic);
@@ -69,7 +69,18 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
     remove: (kind, name) => sinks.remove(kind, name),
     keepOutput: (topic, value, options) => sinks.keepOutput(toPublishedTopic(tenant, topic), value, options),
     mayBeListed: (kind, name) => sinks.mayBeListed(kind, toClusterName(tenant, name)),
-    hasBacklog: () => false,
+    // Timers do not stop for a stale list of sinks, because a tenant's rule rarely has a backlog.
+    hasBacklog: (id) => sinks.hasBacklog(id) === true,
+    findBacklog: (id) => {
+      const backlog = sinks.findBacklog(id);
+      return (
+        backlog && {
+          ...backlog,
+          redeliver: (event) => backlog.redeliver({ ...event, topic: toClusterTopic(tenant, event.topic) }),
+          overflow: (event) => backlog.overflow({ ...event, topic: toClusterTopic(tenant, event.topic) }),
+        }
+      );
+    },
   };
 }
 

@@ -1,3 +1,4 @@
+import { must } from '../../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 import { after, type Clock } from '../../../base/clock.ts';
 import { ClusterError } from '../../../base/errors.ts';
@@ -6,6 +7,7 @@ import type { RuleEvent } from '../machine/rule-effects.ts';
 import type { Codec } from '../../../io/codec/api.ts';
 import type { RuleMonitor } from '../rule-monitor.ts';
 import type { TenantQuota } from '../quota/tenant-quota.ts';
+import type { RuleOverflow } from './overflow-keys.ts';
 import { readList, type RuleRole, writeList } from './rule-role.ts';
 
 export interface ForwarderDeps {
@@ -19,7 +21,14 @@ export interface ForwarderDeps {
   /** True for an event whose effect the backfill restores when the rule starts again. */
   readonly isRestoredAtStart: (event: RuleEvent) => boolean;
   readonly quota?: TenantQuota | undefined;
+  readonly overflow?: RuleOverflow | undefined;
 }
+
+/**
+ * The response of an owner to a batch. `refusal` says why it has not accepted all events with an id. With `unfitIds`, it
+ * has accepted all but these, whose keys do not fit.
+ */
+export type EventsResponse = readonly [refusal: string | undefined, unfitIds?: readonly string[]];
 
 /** Maximum time that an event waits for the owner of its key. */
 export const forwardMsMax = 30_000;
@@ -40,6 +49,8 @@ interface Batch {
   restorableCount: number;
   /** The pending acknowledgement of the events with an id. It settles with the call. */
   ack: Pending | undefined;
+  /** The ids of the events that must wait in the overflow of the rule. Set before `ack` resolves. */
+  unfit?: { readonly ids: ReadonlySet<string>; readonly why: string };
   readonly keys: Set<string>;
 }
 
@@ -124,7 +135,16 @@ export class EventForwarder {
     this.#addBytes(batch.writer.length);
     if (existing === undefined) void this.#startQueue(queue);
     else if (queue.sent.size > 0 && !this.#isTimerSet) this.#sendSoon();
-    return id === undefined ? undefined : batch.ack?.promise;
+    return id === undefined ? undefined : batch.ack?.promise.then(this.#storeIfUnfit.bind(this, batch, forwarded, id));
+  }
+
+  #storeIfUnfit({ unfit }: Batch, forwarded: ForwardedEvent, id: string): Promise<void> | undefined {
+    if (unfit?.ids.has(id) !== true) return undefined;
+    return must(this.#deps.overflow, 'the overflow of a rule that gets events with ids').overflow(
+      forwarded,
+      id,
+      unfit.why,
+    );
   }
 
   /** Resolves when the events that are now queued for a slot have reached its owner, or have been dropped. */
@@ -186,9 +206,10 @@ export class EventForwarder {
     try {
       const body = writeList(codec, ['events', clockId, writer.view()]);
       const response = await role.call({ key: queue.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
-      const [refusal] = ack === undefined ? [] : readList<[unknown]>(codec, response);
+      const [refusal, unfitIds] = ack === undefined ? [] : readList<EventsResponse>(codec, response);
+      if (unfitIds !== undefined) batch.unfit = { ids: new Set(unfitIds), why: String(refusal) };
       // Even after a refusal, the owner has processed the events without an id.
-      if (typeof refusal === 'string') ack?.reject(new ClusterError('overloaded', refusal));
+      if (typeof refusal === 'string' && unfitIds === undefined) ack?.reject(new ClusterError('overloaded', refusal));
       else ack?.resolve();
     } catch (error) {
       ack?.reject(error);

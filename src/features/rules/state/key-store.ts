@@ -24,8 +24,8 @@ import { type IdleKey, IdleKeys } from './idle-keys.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { RuleCluster } from './rule-host.ts';
 import { isStateKey, type RuleRole, type SlotChange } from './rule-role.ts';
-import { decodedFactor, remedies, smallRecordBytes, type StateCapacity } from './state-capacity.ts';
-import { readField } from '../../../base/errors.ts';
+import { createFullError, decodedFactor, remedies, smallRecordBytes, type StateCapacity } from './state-capacity.ts';
+import { errorText, readField, withoutCode } from '../../../base/errors.ts';
 
 export interface KeyStoreDeps {
   /** Access to the records of the rule in placement. */
@@ -199,9 +199,9 @@ export class KeyStore {
     if (this.memory !== undefined) this.#makeSpace(this.memory, slot, key, nowMs);
     const existing = this.find(slot, key);
     if (existing !== undefined) return existing;
-    const { keysMax, monitor } = this.#deps;
+    const { keysMax } = this.#deps;
     if (this.size < keysMax || this.#evictOne(nowMs)) return new KeyState(key);
-    throw monitor.refuse(key, `has ${keysMax} keys with a timer or an alarm on this node`, remedies.keys);
+    throw createFullError(`has ${keysMax} keys with a timer or an alarm on this node`, remedies.keys);
   }
 
   /** Updates the timer of a key, and adds the key to the next write. */
@@ -478,8 +478,7 @@ export class KeyStore {
     try {
       memory.checkCapacity(!memory.has(slot, key) && slot.unread?.has(key) !== true, () => this.#evictOne(nowMs));
     } catch (error) {
-      this.#deps.monitor.refuse(key, 'has no memory left for keys', remedies.tenant);
-      throw error;
+      throw createFullError('has no memory left for keys', remedies.tenant, withoutCode(errorText(error)));
     }
   }
 

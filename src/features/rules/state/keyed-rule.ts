@@ -18,6 +18,7 @@ import type { RuleEvent } from '../machine/rule-effects.ts';
 import { type RulePlan, singleKey } from '../machine/rule-plan.ts';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.ts';
 import type { SinkRole } from '../../../state/sinks/api.ts';
+import { overflowMark } from '../../../state/sinks/api/backlog-names.ts';
 import type { ReportOrder } from '../../devices/api/machine/report-order.ts';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.ts';
 import { KeyQueue } from '../scheduling/key-queue.ts';
@@ -26,7 +27,13 @@ import { TenantQueue } from '../scheduling/tenant-queue.ts';
 import { messageToHeapBytes } from '../quota/heap-bytes.ts';
 import { type ChangeQueryResult, ChangeQueries } from './change-queries.ts';
 import type { KeySnapshot, KeyUse } from './key-store.ts';
-import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.ts';
+import {
+  EventForwarder,
+  type EventsResponse,
+  type ForwardedEvent,
+  forwardMsMax,
+  readEvents,
+} from './event-forwarder.ts';
 import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.ts';
 import { OwnedSlot } from './owned-slot.ts';
 import { isOfOtherProduct } from './removed-devices.ts';
@@ -41,7 +48,7 @@ import {
   writeList,
 } from './rule-role.ts';
 import type { RoleName } from './role-names.ts';
-import { RuleState, type RuleStateDeps } from './rule-state.ts';
+import { behindOverflow, RuleState, type RuleStateDeps, type TakeResult } from './rule-state.ts';
 import { SeenIds } from './seen-ids.ts';
 
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & {
@@ -340,7 +347,7 @@ export class KeyedRule {
       ...(isCut && { isCut }),
       slots: placed.slots,
       served: slots.map((slot) => [slot.index, slot.alarms.size]),
-      partial: this.state.hasBacklog || slots.some(({ index }) => placed.isPartial(index)),
+      partial: this.state.isBehind || slots.some(({ index }) => placed.isPartial(index)),
       isStrict: placed.isStrict,
     };
   }
@@ -497,7 +504,9 @@ export class KeyedRule {
 
   #run(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): CallResult {
     const { state } = this;
-    const response = writeList(this.#deps.codec, [this.#execute(slot, key, request, events)]);
+    const result =
+      request[0] === 'events' ? this.#takeForwarded(slot, request[1], events) : [this.#execute(slot, key, request)];
+    const response = writeList(this.#deps.codec, result);
     if (request[0] === 'describe' || request[0] === 'latest') return { answer: response };
     // The changes are stored with the response, so that a retried call counts once. The write at the end of the turn
     // releases their outputs.
@@ -506,9 +515,8 @@ export class KeyedRule {
     return { answer: response, others: changes, confirmed };
   }
 
-  #execute(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): unknown {
+  #execute(slot: OwnedSlot, key: string, request: Exclude<OwnerRequest, { 0: 'events' }>): unknown {
     const { store, time } = this.state;
-    if (request[0] === 'events') return this.#takeForwarded(slot, request[1], events);
     if (request[0] === 'latest') {
       this.state.writeForOthers(slot);
       // `latestMark` is the key prefix of latest values. The prefix of event ids, `seenMark`, begins with it.
@@ -541,7 +549,7 @@ export class KeyedRule {
    *
    * An event keeps the time at which the first node received it, even if it has waited for a new owner.
    */
-  #takeForwarded(slot: OwnedSlot, clockId: number, events: readonly ForwardedEvent[]): string | undefined {
+  #takeForwarded(slot: OwnedSlot, clockId: number, events: readonly ForwardedEvent[]): EventsResponse {
     const { cluster } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
@@ -550,6 +558,7 @@ export class KeyedRule {
     const isDuplicate = this.#createDuplicateCheck(slot);
     const ids = new Set<string>();
     let refusal: string | undefined;
+    let unfit: { readonly why: string; readonly ids: string[]; readonly keys: Set<string> } | undefined;
     for (const forwarded of events) {
       const { key, id, takenMs } = forwarded;
       const event = this.#completeAttributes(forwarded);
@@ -557,17 +566,25 @@ export class KeyedRule {
         refusal ??= id && 'the rule reads the device of the event';
         continue;
       }
-      if (id !== undefined) {
-        if (ids.has(id) || isDuplicate(id)) continue;
+      const storedId = id?.startsWith(overflowMark) === true ? id.slice(overflowMark.length) : id;
+      if (storedId !== undefined) {
+        if (ids.has(storedId) || isDuplicate(storedId)) continue;
         refusal ??= this.#admitEventWithId(slot, key, ids.size === 0, fillMax);
         if (refusal !== undefined) continue;
-        ids.add(id);
       }
       const ageMs = nowMs - takenMs - aheadMs;
-      this.#takeOne(slot, { key, event, id, takenMs: this.#isAgePlausible(ageMs, id) ? nowMs - ageMs : nowMs }, ids);
+      const timed = { key, event, id, takenMs: this.#isAgePlausible(ageMs, id) ? nowMs - ageMs : nowMs };
+      const result = id !== undefined && unfit?.keys.has(key) === true ? behindOverflow : this.#takeOne(slot, timed);
+      // The id of a skipped report is not stored. A device that reconnects may send the same report again with that id,
+      // and the retransmission must not be discarded as a duplicate.
+      if (storedId !== undefined && result === 'taken') ids.add(storedId);
+      if (id === undefined || typeof result === 'string') continue;
+      unfit ??= { why: result.unfit, ids: [], keys: new Set() };
+      unfit.ids.push(id);
+      unfit.keys.add(key);
     }
     this.#storeIds(slot, [...ids], events);
-    return refusal;
+    return refusal === undefined && unfit !== undefined ? [unfit.why, unfit.ids] : [refusal];
   }
 
   #findReceivedMs(id: string | undefined): number {
@@ -600,18 +617,15 @@ export class KeyedRule {
     return isFirst || quota !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
   }
 
-  /**
-   * Processes or queues one event. `ids` are the ids that will be stored as processed. The id of a report that is
-   * skipped as outdated is removed from them. A device that reconnects may send the same report again with that id, and
-   * the retransmission must not be discarded as a duplicate.
-   */
-  #takeOne(slot: OwnedSlot, forwarded: ForwardedEvent, ids: Set<string>): void {
+  /** Processes or queues one event. */
+  #takeOne(slot: OwnedSlot, forwarded: ForwardedEvent): TakeResult {
     const { event, id } = forwarded;
     const queue = this.#queue;
     const mustWait = id === undefined && (queue instanceof KeyQueue ? queue.mustWait(forwarded) : queue.isBusy);
     if (mustWait) queue.add(forwarded, messageToHeapBytes(event));
     else if (this.#storesEvents && id !== undefined) this.state.storeEvent(slot, { ...event, id });
-    else if (!this.state.take(slot, forwarded) && id !== undefined) ids.delete(id);
+    else return this.state.take(slot, forwarded);
+    return 'taken';
   }
 
   /** Adds the ids to the same write as the effects of their events. */

@@ -104,6 +104,10 @@ export class OwnedSlot {
   readonly largeKeys: SmallMap<string, number> = new SmallMap();
   /** Ids of recent events, for deduplication. Created for the first event with an id. */
   seen: SeenIds | undefined = undefined;
+  /** Keys that have events in the overflow of the rule. See `OverflowKeys`. */
+  overflowKeys: Set<string> | undefined = undefined;
+  /** True if no other key of this slot has events there. */
+  knowsOverflowKeys: boolean = false;
 
   constructor(index: number) {
     this.index = index;

@@ -217,8 +217,8 @@ export class PresentState {
   }
 
   #mustWait(): boolean {
-    const { isPaused, hasBacklog, joinsLoaded } = this.#deps.keyed.state;
-    return isPaused || hasBacklog || joinsLoaded !== undefined;
+    const { isPaused, isBehind, joinsLoaded } = this.#deps.keyed.state;
+    return isPaused || isBehind || joinsLoaded !== undefined;
   }
 
   /** Backfills the topics that the last round has left, as their edges catch up. */

@@ -3,11 +3,12 @@
  * grouped into *slots*, and *placement* assigns each slot to an owner node and replicates its records. An *output* is
  * what the rule passes to its actions, such as a raised alarm.
  *
- * Besides processing events, this file deals with five special cases:
+ * Besides processing events, this file deals with six special cases:
  * - A report may arrive after a newer one, and must not undo its effect. The rule therefore tracks the *position* of
  *   each key's newest report, in the order of its device's reports.
  * - Many events change nothing. A *change query* is a read-only check for that, which saves their write.
- * - While the rule is stuck, acknowledged reports wait in a stream, its *backlog*. They keep their original times.
+ * - While the rule is stuck or paused, its events wait in a stream, its *backlog*. They keep their original times.
+ * - While it is full, those of the keys that do not fit wait in another one, its *overflow* (`OverflowKeys`).
  * - Delayed reports from an edge count at the time when the edge received them. The commands of their key
  *   wait until it has caught up (`BacklogOutputs`).
  * - A rule that has just started gets a *backfill* (`PresentState`) with the conditions that already hold.
@@ -16,9 +17,10 @@ import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
 import { findReceivedMs } from '../../../cluster/access/system-names.ts';
 import { must } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { ClusterError, readField } from '../../../base/errors.ts';
+import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
 import { endsInTime } from '../../../base/time/waiting.ts';
 import { findOrder, type ReportOrder } from '../../devices/api/machine/report-order.ts';
+import { overflowMark } from '../../../state/sinks/api/backlog-names.ts';
 import type { RuleOutcome } from '../api/rule-state.ts';
 import { reportEnd } from '../attributes/attribute-names.ts';
 import { KeyState, type MessagePosition } from '../machine/key-state.ts';
@@ -40,13 +42,14 @@ import type { UnreadLatest } from './latest-values.ts';
 import { isDisconnected, mayBeWill } from '../api/alarm-value.ts';
 import { NewestReadings } from './newest-readings.ts';
 import { Outbox, type OutboxDeps } from './outbox.ts';
+import { OverflowKeys, type RuleOverflow } from './overflow-keys.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.ts';
 import type { RuleJoins } from './rule-joins.ts';
 import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.ts';
 import { RuleTime } from './rule-time.ts';
 import { SeenIds } from './seen-ids.ts';
-import { remedies } from './state-capacity.ts';
+import { createFullError, findShortage, remedies } from './state-capacity.ts';
 
 export interface RuleStateDeps
   extends
@@ -69,8 +72,14 @@ export interface RuleStateDeps
   readonly isOfKey?: (event: RuleEvent, key: string) => boolean;
   /** True while acknowledged reports may be waiting in the backlog of the rule. */
   readonly hasBacklog?: () => boolean;
+  readonly overflow?: RuleOverflow | undefined;
   joins(): RuleJoins;
 }
+
+/** `skipped` means in favor of a newer report. `unfit` is the reason why the event must wait in the overflow. */
+export type TakeResult = 'taken' | 'skipped' | { readonly unfit: string };
+
+export const behindOverflow = { unfit: 'earlier events of its key wait in the overflow of the rule' } as const;
 
 /** Delay before writing changes that have no output. */
 const writeAfterMs = 150;
@@ -88,6 +97,8 @@ const registerCostBytes = 64;
 const recoveryTimeoutMs = 3000;
 /** Poll interval with which the timers check whether the backlog has ended. */
 const backlogPollMs = 250;
+/** A shorter delay of an event comes from the offset between the clocks of two nodes. */
+const delayMsMin = 500;
 /** Size above which the changes of a slot are split into several writes. */
 const writeBytesMax = 8 * 1024 * 1024;
 
@@ -129,6 +140,7 @@ export class RuleState {
   readonly #deps: RuleStateDeps;
   readonly #effects: RuleEffects;
   readonly #timers: KeyTimers;
+  readonly #overflowKeys: OverflowKeys;
   #dryRun: DryRun | undefined;
   /** When the next delayed write is due, or `Infinity` if none is scheduled. */
   #writeMs = Infinity;
@@ -176,6 +188,7 @@ export class RuleState {
       deps.quota ? tenantTurnsOf(deps.clock).toTimedWork(deps.quota.budget.tenant, wake) : wake,
     );
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
+    this.#overflowKeys = new OverflowKeys(deps.overflow, this.store, deps.keysMax);
     this.positions = new NewestReadings(plan.name, deps.keysMax, deps.quota);
     this.evaluatedReports = new EvaluatedReports(this.positions, deps.codec);
     this.outbox = new Outbox({
@@ -211,6 +224,11 @@ export class RuleState {
    */
   get hasBacklog(): boolean {
     return this.#deps.hasBacklog?.() === true;
+  }
+
+  /** True while events wait in the backlog or the overflow, so that the present state of a key may be unknown. */
+  get isBehind(): boolean {
+    return this.hasBacklog || this.#deps.overflow?.hasOverflow === true;
   }
 
   /** Returns how long the oldest output has been waiting on this node. */
@@ -249,30 +267,45 @@ export class RuleState {
 
   /**
    * Processes an event that reached the rule at `takenMs`. For an event with an id, the caller MUST have called
-   * `checkCapacity`. Returns false for a report that was skipped in favor of a newer one.
+   * `checkCapacity`, and must have it stored in the overflow if it does not fit.
    */
-  take(slot: OwnedSlot, forwarded: ForwardedEvent): boolean {
+  take(slot: OwnedSlot, forwarded: ForwardedEvent): TakeResult {
+    const { key, event, id } = forwarded;
+    const isFromOverflow = id?.startsWith(overflowMark) === true;
+    const mustWait = !isFromOverflow && this.#overflowKeys.mustWait(slot, key);
+    const result = mustWait ? behindOverflow : this.#takeWithCommands(slot, forwarded);
+    if (isFromOverflow || typeof result === 'object') this.#overflowKeys.add(slot, key);
+    if (typeof result !== 'object' || isFromOverflow) return result;
+    // The device is not silent, although its events wait.
+    if (this.store.machine.plan.alarm?.silentMs !== undefined)
+      this.#timers.awaitDelayedEvents(key, 0, this.time.now(), true);
+    if (id === undefined && this.#deps.overflow?.redeliver(event) !== true) this.#deps.monitor.lost(1, result.unfit);
+    return result;
+  }
+
+  #takeWithCommands(slot: OwnedSlot, forwarded: ForwardedEvent): TakeResult {
     const { backlog } = this.outbox;
     const { key, event } = forwarded;
     if (this.store.machine.plan.holdsCommands) backlog.beforeEvent(slot, key, event);
-    const isTaken = this.#take(slot, forwarded);
+    const result = this.#take(slot, forwarded);
+    if (typeof result === 'object') return result;
     if (findReceivedMs(event) === undefined) this.#timers.endDelay(key);
     if (backlog.isWaiting(key)) {
       const { machine } = this.store;
       const state = machine.plan.alarm && this.store.find(slot, key);
       backlog.afterEvent(key, event, state !== undefined && machine.dueMs(state) <= this.time.now());
     }
-    return isTaken;
+    return result;
   }
 
-  #take(slot: OwnedSlot, forwarded: ForwardedEvent): boolean {
+  #take(slot: OwnedSlot, forwarded: ForwardedEvent): TakeResult {
     const { key, event, id } = forwarded;
     const takenMs = this.#noteEventTime(forwarded);
     const { store } = this;
     const { monitor, scheduler } = this.#deps;
     if (this.isDeferredToBackfill?.(event) === true) {
       monitor.recordOutcome('filtered', event);
-      return true;
+      return 'taken';
     }
     let isSkipped = false;
     let state: KeyState | undefined;
@@ -296,6 +329,11 @@ export class RuleState {
       monitor.recordOutcome(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
       scheduler?.close();
+      if (findShortage(error) !== undefined && (id !== undefined || this.#deps.overflow?.canStoreEvents === true)) {
+        this.scheduleWrite();
+        return { unfit: withoutCode(errorText(error)) };
+      }
+      monitor.warnIfFull(key, error);
       monitor.failed(error, event, store.machine.plan.alarm !== undefined);
     }
     if (state !== undefined) {
@@ -305,13 +343,13 @@ export class RuleState {
       this.evaluatedReports.record(slot, state, event, position);
     } else this.evaluatedReports.forget(slot, key);
     this.scheduleWrite();
-    return !isSkipped;
+    return isSkipped ? 'skipped' : 'taken';
   }
 
   /** Returns the time at which an event counts. If an edge delivers it late, the timers of its key wait for the rest. */
   #noteEventTime({ key, event, takenMs }: ForwardedEvent): number {
     const receivedMs = findReceivedMs(event);
-    if (receivedMs === undefined || receivedMs >= takenMs) return takenMs;
+    if (receivedMs === undefined || receivedMs > takenMs - delayMsMin) return takenMs;
     const { plan } = this.store.machine;
     // An edge announces the next report of a topic, which has the same key only if the key comes from the topic.
     const mayCancelTimer = plan.keyCapture !== undefined && (plan.alarm?.forMs ?? plan.alarm?.clearForMs) !== undefined;
@@ -394,7 +432,13 @@ export class RuleState {
     const { placed, scheduler, monitor } = this.#deps;
     const slot = must(this.slot(placed.slotOf(key)), 'the slot of a key that this node serves');
     const nowMs = this.time.now();
-    const state = this.#open(slot, key, event, nowMs);
+    let state: KeyState;
+    try {
+      state = this.#open(slot, key, event, nowMs);
+    } catch (error) {
+      monitor.warnIfFull(key, error);
+      throw error;
+    }
     store.memory?.chargeDecoded(slot, messageToHeapBytes(event));
     scheduler?.open();
     try {
@@ -417,7 +461,7 @@ export class RuleState {
     const { readReports, scheduler, quota } = this.#deps;
     const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
     if (!isOrdered || this.positions.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
-    if (this.hasBacklog) return false;
+    if (this.isBehind) return false;
     const nowMs = this.time.now();
     // An arrival count (index 1) of 0 means that the report passed no gateway, so the latest values cannot order it.
     if ((findOrder(event, nowMs)?.[1] ?? 0) === 0) return false;
@@ -478,7 +522,7 @@ export class RuleState {
     const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     // A query evaluates an event at the present time, which is wrong for one that an edge delivers late.
     if (slot === undefined || findReceivedMs(event) !== undefined) return null;
-    if (isOutdated(event) || this.#awaitsBacklog(key, nowMs)) return null;
+    if (isOutdated(event) || this.#awaitsBacklog(key, nowMs) || this.#overflowKeys.mustWait(slot, key)) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
     this.#restorePosition(slot, state);
@@ -626,12 +670,15 @@ export class RuleState {
     this.scheduleLoad();
   }
 
-  /** Pauses or resumes the rule. Timers are frozen during a pause, or every device would count as silent after it. */
-  pause(isPaused: boolean): void {
+  /**
+   * Pauses or resumes the rule. No timer fires during a pause. If the rule `hasMissedEvents` in it, its timers skip that
+   * time, or every device would count as silent. Otherwise the backlog tells what has happened.
+   */
+  pause(isPaused: boolean, hasMissedEvents: boolean = true): void {
     const nowMs = this.time.now();
     const sinceMs = this.#pausedMs ?? nowMs;
     this.#pausedMs = isPaused ? sinceMs : undefined;
-    if (!isPaused) this.reload(this.store.machine.plan, nowMs - sinceMs);
+    if (!isPaused) this.reload(this.store.machine.plan, hasMissedEvents ? nowMs - sinceMs : 0);
   }
 
   /**
@@ -650,9 +697,11 @@ export class RuleState {
    * add.
    */
   #open(slot: OwnedSlot, key: string, event: RuleEvent, nowMs: number): KeyState {
-    const { scheduler, monitor } = this.#deps;
-    const hasCapacity = this.store.makeLargeSpace(nowMs);
-    const state = this.store.open(slot, key, nowMs);
+    const { scheduler } = this.#deps;
+    // The search for idle keys pauses by the clock. The time of an event from a backlog is the same in each attempt.
+    const clockMs = this.time.now();
+    const hasCapacity = this.store.makeLargeSpace(clockMs);
+    const state = this.store.open(slot, key, clockMs);
     this.#restorePosition(slot, state);
     if (hasCapacity) return state;
     scheduler?.open();
@@ -665,7 +714,7 @@ export class RuleState {
       state.heardMs = grown.heardMs;
       this.store.save(slot, state);
     }
-    throw monitor.refuse(key, 'has no memory left for large keys', remedies.large);
+    throw createFullError('has no memory left for large keys', remedies.large);
   }
 
   #restorePosition(slot: OwnedSlot, state: KeyState): void {
@@ -738,6 +787,7 @@ export class RuleState {
     let bytes = 0;
     slot.phase = 'loaded';
     if (isNew) slot.ownedMs = this.time.now();
+    this.#overflowKeys.refresh(slot);
     if (isNew && cluster !== undefined) slot.quietUntilMs = this.time.now() + timerGraceMs;
     for (const [key, record] of placed.records(slot.index)) {
       if (isStateKey(key)) unread.set(key, slot.shiftMs + (slot.unread?.get(key) ?? 0));
@@ -791,6 +841,7 @@ export class RuleState {
         store.save(slot, state);
       }
     } catch (error) {
+      monitor.warnIfFull(singleKey, error);
       monitor.report(error);
     }
   }

@@ -1,3 +1,4 @@
+import { ClusterError, readField } from '../../../base/errors.ts';
 import { shareOfHeap } from '../../../base/heap-table.ts';
 
 /**
@@ -30,6 +31,22 @@ export const remedies = {
   latest: 'send smaller values, or raise --max-old-space-size',
   tenant: 'raise ruleMax of the tenant',
 } as const;
+
+/** Creates the error for a key that does not fit. `why` continues the words "the rule". */
+export function createFullError(
+  why: string,
+  remedy: string,
+  message: string = `the rule ${why}: ${remedy}`,
+): ClusterError {
+  return new ClusterError('overloaded', message, { details: { why, remedy } });
+}
+
+/** Returns the arguments of `createFullError`, or `undefined` for any other error. */
+export function findShortage(error: unknown): { readonly why: string; readonly remedy: string } | undefined {
+  const details = readField(error, 'details');
+  const [why, remedy] = [readField(details, 'why'), readField(details, 'remedy')];
+  return typeof why === 'string' && typeof remedy === 'string' ? { why, remedy } : undefined;
+}
 
 /** Derives the limits from the heap limit. If that is unknown, there are no limits. */
 export function heapToCapacity(heapLimitBytes: number = Infinity): StateCapacity {

@@ -17,7 +17,7 @@ import { servicesOf, publishOutput, withStepId } from './step-parts.ts';
  * The `command` step of a rule: sends a command to a device, and passes the reply to the next step. With `answerTo`, it
  * also publishes the outcome, success or failure, on that topic.
  *
- * It skips the command for an outdated message from the backlog of an edge. That is no failure, because a later step
+ * It skips the command for an outdated message from the backlog of an edge or rule. That is no failure: a later step
  * may have to notify people. It also skips the command for a device on the other side of an edge link, if that side
  * has run the same rule for the same cause, and so has sent the command itself.
  */
@@ -73,7 +73,7 @@ class CommandNode implements RuleNode {
     });
     if (isOutdated(message)) {
       this.#monitor?.skippedCommand(name, `${device.product}/${device.id}`);
-      const error = 'the command was skipped, because its cause has waited at an edge and is outdated';
+      const error = 'the command was skipped, because its cause has waited in a backlog and is outdated';
       this.#publishResult(message, { ...describeCommand(), ok: false, code: 'not-executed', error });
       output({ ...message, value: { status: 'skipped' } });
       return;

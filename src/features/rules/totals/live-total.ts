@@ -27,7 +27,7 @@ import type { RuleRunnerDeps } from '../runner-options.ts';
 import type { MemoryAccount } from '../quota/tenant-quota.ts';
 import type { KeyedRule } from '../state/keyed-rule.ts';
 import type { DeviceFeed, ListedDevice } from '../state/rule-host.ts';
-import { remedies } from '../state/state-capacity.ts';
+import { createFullError, remedies } from '../state/state-capacity.ts';
 
 export interface LiveTotalDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;
@@ -159,7 +159,9 @@ export class LiveTotal {
       !(account?.hasCapacity(bytes) ?? this.#bytes + bytes <= shareOfHeap('ruleTotal', heapLimitBytes))
     ) {
       const remedy = account === undefined ? 'raise --max-old-space-size' : remedies.tenant;
-      throw monitor.refuse('', 'has no memory left for the devices of its total', remedy);
+      const error = createFullError('has no memory left for the devices of its total', remedy);
+      monitor.warnIfFull('', error);
+      throw error;
     }
     this.#bytes += bytes;
     if (account !== undefined) account.bytes += bytes;

@@ -25,7 +25,7 @@ async function startRules(text: string, extensions: RuleExtensions = { expressio
   const seen: unknown[] = [];
   const done = (): Promise<void> => Promise.resolve();
   let take: SinkClaim['take'];
-  const sinks: Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog'> = {
+  const sinks: Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog' | 'findBacklog'> = {
     claim: (claim) => {
       ({ take } = claim);
       return { known: done, withdraw: done, release: () => undefined, handOver: () => undefined };
@@ -35,6 +35,7 @@ async function startRules(text: string, extensions: RuleExtensions = { expressio
       outcome: Promise.resolve({ kind: 'kept', reached: 1, missing: 0 }),
     }),
     mayBeListed: () => true,
+    findBacklog: () => undefined,
     hasBacklog: () => false,
     remove: done,
   };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { BacklogIndex } from '../../../../src/features/edge/outbox/backlog-index.ts';
-import type { EventStream, StreamEvent } from '../../../../src/state/streams/api.ts';
+import { BacklogIndex } from '../../../src/state/streams/api/backlog-index.ts';
+import type { EventStream, StreamEvent } from '../../../src/state/streams/api.ts';
 
 const ageMs = 3_600_000;
 const { signal } = new AbortController();
