@@ -58,6 +58,8 @@ export interface NodeEnvironment {
   readonly deviceSlots?: number;
   /** @internal Like `deviceSlots`, for each type of keyed object that does not set `slots`. */
   readonly objectSlots?: number | undefined;
+  /** @internal True if all nodes count as running on one machine, whatever their addresses, as in a simulation. */
+  readonly isOneMachine?: boolean;
   /** Wire versions of this node, for simulations of clusters with several releases. Default: those of this release. */
   readonly wireVersions?: WireVersions;
   /** Metadata about this machine that other nodes can read as tags, such as `host.os`. */

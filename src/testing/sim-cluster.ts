@@ -55,6 +55,8 @@ export class SimCluster {
   deviceSlots = 8;
   /** @internal Number of slots for each type of keyed object that does not set `slots`. */
   objectSlots: number | undefined;
+  /** @internal True if nodes without a registry need no option, as on loopback. */
+  isOneMachine = true;
   /**
    * @internal If true, nodes distrust a jump of their own clock, as real nodes do. If false, a test can move the time
    * forward, and a node only distrusts a clock that disagrees with other machines.
@@ -204,7 +206,8 @@ export class SimCluster {
     if (options.registry !== undefined) this.#defaultVoters.set(cluster, []);
     if (!hasDataOption(options)) return {};
     // Another store, such as a `MemoryRegistry`, has no voters from which the replicas could follow.
-    if (readField(options.registry, 'connect') !== undefined) return { copies: 1 };
+    if ((readField(options.registry, 'connect') ?? readField(options.registry, 'backend')) !== undefined)
+      return { copies: 1 };
     const addresses = candidates.map((host) => addressToText({ host, port: simPort }));
     const voters = this.#defaultVoters.getOrInsert(cluster, addresses);
     return voters.length === 0 ? {} : { registry: { voters } };
@@ -234,6 +237,7 @@ export class SimCluster {
       processFacts: simulatedProcessInfo(name),
       deviceSlots: this.deviceSlots,
       objectSlots: this.objectSlots,
+      isOneMachine: this.isOneMachine,
       compressor: deflateSync,
       ...(this.readHeap && { readHeap: this.readHeap }),
       ...(this.readMemory && { readMemory: this.readMemory }),

@@ -3,12 +3,12 @@ import type { KeyPlacement } from '../../state/placement/api.ts';
 import type { Duration } from '../../config/units.ts';
 
 /**
- * Keyed objects: for each type and key, one object in the cluster. Its state is stored on two nodes and moves with it.
+ * Keyed objects: for each type and key, one object in the cluster. Its state is replicated, and moves with it.
  */
 export interface KeyedObjects {
   /**
    * Lets this node own objects of a type. While versions of a program differ, each object follows the definition of its
-   * owner. Rejects with `invalid-options` or `in-use`.
+   * owner. Rejects with `in-use` or `invalid-options`, also if the type needs a registry and this node can expect none.
    */
   define<
     State,
@@ -60,8 +60,9 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
   /** The schemas of methods and reads, by name. They check calls, but not timers and reminders. @defaultValue no check */
   readonly schemas?: Schemas;
   /**
-   * Resolves a conflict after both halves of a partition have changed an object, and returns the state to keep. @defaultValue
-   * the first state, and an event with the other
+   * Resolves a conflict after both halves of a partition have changed an object, and returns the state to keep. With
+   * it, a type is not strict by default.
+   * @defaultValue with `strict: false`, the first state, and an event with the other
    */
   readonly merge?: (newer: State, older: State) => State;
   /** After this time without a call, only the encoded state stays in memory. 10 ms to a day. @defaultValue '30s' */
@@ -72,12 +73,13 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
   readonly methodMax?: Duration;
   /** `methodMax` in milliseconds. */
   readonly methodMsMax?: number;
-  /** Nodes that have each object, the owner included. @defaultValue the option `copies` of the node, else 2 */
+  /** Nodes that have each object, the owner included. @defaultValue that of the data nodes, but at least 2 */
   readonly copies?: 1 | 2 | 3;
   /**
-   * An object never has two owners, and stops in a half without a majority. It needs a registry and two nodes. A change
-   * counts when all nodes have it.
-   * @defaultValue false; on a node with the option `copies` true, unless the type has `merge`, `copies: 1` or `stored: false`
+   * An object never has two owners, never starts again empty, and stops in a half without a majority. It needs a
+   * registry. Where no node has a data directory, an explicit `true` also needs two nodes.
+   * @defaultValue true, unless the type has `merge`, `copies: 1` or `stored: false`, the node has `strict: false`, or it
+   * runs on loopback without a registry
    */
   readonly strict?: boolean;
   /** Stores the state in the data directory, on nodes that have one. @defaultValue true */
@@ -146,7 +148,7 @@ export interface ObjectView<State> {
   readonly state: Readonly<State>;
   /** The fencing token, for actions outside the cluster. Each later owner of a strict object has a higher one. */
   readonly token: number;
-  /** True if earlier state may be missing, because the owner and its replica were gone at the same time. */
+  /** True if earlier state may be missing, because all replicas were gone at once. Never true if the type is strict. */
   readonly isPartial: boolean;
 }
 

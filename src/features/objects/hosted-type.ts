@@ -27,8 +27,6 @@ export interface ObjectsDeps {
   readonly logger: Logger;
   /** Encodes and decodes the calls and records of objects. */
   readonly wire: ObjectWire;
-  /** True on a node with replication. */
-  readonly hasReplication?: boolean;
   /** The number of slots for a type without `slots`. Overrides the default of placement. */
   readonly defaultSlots?: number | undefined;
   readonly contexts?: NodeContexts | undefined;
@@ -77,12 +75,13 @@ export class HostedType implements TypeContext {
 
   constructor(
     { name, definition }: ObjectType,
-    { placement, bus, clock, logger, wire, contexts, hasReplication = false, defaultSlots }: ObjectsDeps,
+    { placement, bus, clock, logger, wire, contexts, defaultSlots }: ObjectsDeps,
   ) {
     const { state, methods, reads = {}, schemas = {}, merge, copies, stored, slots = defaultSlots } = definition;
-    // A strict object never has two owners, and is unavailable without a majority. With replication that is the
-    // default, unless an option of the type contradicts it.
-    const { strict = hasReplication && merge === undefined && copies !== 1 && stored !== false } = definition;
+    // A strict object never has two owners, and is unavailable without a majority. That is the default, unless the type
+    // merges without loss, or accepts the loss of its state.
+    const isStrictByDefault = merge === undefined && copies !== 1 && stored !== false;
+    const strict = definition.strict ?? (isStrictByDefault ? 'default' : false);
     const { idleMs, methodMsMax } = readTimes(definition);
     this.name = name;
     this.clock = clock;
@@ -106,7 +105,9 @@ export class HostedType implements TypeContext {
     });
     let isJoined = false;
     this.role = placement.join({
-      ...withoutUndefined({ copies, strict, stored, slots }),
+      ...withoutUndefined({ copies, stored, slots }),
+      strict,
+      ...(copies !== 1 && { onDataNodes: 'recruited' }),
       name: typeToRole(name),
       methods: [...this.#methods.keys()],
       // With a `merge` function, no changes are dropped after a partition. This only informs the operator.

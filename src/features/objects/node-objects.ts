@@ -6,7 +6,7 @@ import { ClusterError, withoutCode } from '../../base/errors.ts';
 import { checkFlag, checkNumber, checkOptionNames } from '../../base/option-checks.ts';
 import type { ObjectCallOptions, ObjectType } from './api.ts';
 import { findMissingMethod } from '../../state/placement/api/missing-method.ts';
-import type { KeyCall, KeyPlacement, PlacedRole } from '../../state/placement/api.ts';
+import type { KeyCall, KeyPlacement } from '../../state/placement/api.ts';
 import { checkTypeName } from './define-object.ts';
 import { HostedType, type ObjectsDeps, typeToRole } from './hosted-type.ts';
 import { withCaller } from './local-caller.ts';
@@ -85,11 +85,7 @@ export class NodeObjects {
    */
   async handOver(drainMs: number): Promise<void> {
     const roles = Array.from(this.types.values(), ({ role }) => role);
-    // For any key, `ranked` lists all nodes that can own the type, including this one. A strict type, which never has
-    // two owners, needs two other nodes. Any other type needs one.
-    const othersCanServe = ({ name, isStrict }: PlacedRole): boolean =>
-      this.#deps.placement.explain(name, 'any').ranked.length > (isStrict ? 2 : 1);
-    await Promise.all(roles.filter(othersCanServe).map((role) => role.leave(drainMs)));
+    await Promise.all(roles.filter((role) => role.hasSuccessors === true).map((role) => role.leave(drainMs)));
   }
 
   #addHeaders(call: Uint8Array): Uint8Array {

@@ -6,7 +6,6 @@ import type { Placement } from '../../state/placement/api.ts';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.ts';
 import type { ObjectInfo, TypeInfo } from './object-info.ts';
 import { objectsContract } from './operations.ts';
-import { replicationFactorOf } from '../../host/replication-factor.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { placementOf } from '../../state/placement/feature.ts';
 import { objectMetrics } from './object-metrics.ts';
@@ -38,7 +37,6 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
       logger,
       wire,
       contexts,
-      hasReplication: replicationFactorOf(host) !== undefined,
       defaultSlots: host.environment.objectSlots,
     },
     origin,

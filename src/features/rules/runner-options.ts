@@ -30,11 +30,6 @@ export interface RuleRunnerDeps {
    * nothing extra for them.
    */
   readonly isUnreplicated?: boolean;
-  /**
-   * True if the node has replication. The state of a rule is then strict by default: a key never has two owners, and is
-   * unavailable without a majority.
-   */
-  readonly isStrict?: boolean;
 }
 
 /** How rules run. */

@@ -196,7 +196,7 @@ export class RunningRule {
     if (replication.kind === 'standalone') return;
     await replication.sink.use(
       next,
-      replication.kind === 'replicated' ? this.#listKeyedStores().map(({ role }) => role) : [],
+      this.#listKeyedStores().map(({ role }) => role),
     );
   }
 

@@ -71,10 +71,12 @@ export class StatefulProcessor {
   }
 
   #joinPlacement({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule {
-    const { deps, replication, alarmEnds, version, attributes } = this.#parts;
+    const { replication, alarmEnds, version, attributes } = this.#parts;
     const host = ruleHostOf(this.#parts);
-    const { name, strict = deps.isStrict === true } = must(role, 'the role of a rule with state');
+    const { name, strict = 'default' } = must(role, 'the role of a rule with state');
     const sink = replication.kind === 'standalone' ? undefined : replication.sink;
+    let keyed: KeyedRule | undefined = undefined;
+    const isStrict = (): boolean => keyed?.isStrict ?? strict !== false;
     const keyedDeps: KeyedRuleDeps = {
       ...partsToKeyedDeps(this.#parts, cluster),
       ...createFinders(plan.name, cluster, () => version().removed),
@@ -87,7 +89,7 @@ export class StatefulProcessor {
       // empty. While the registry is unavailable, `sink.hasBacklog` is undefined. A strict rule, which prefers
       // correctness to availability, then assumes that there is a backlog, and any other rule assumes that there is
       // none.
-      hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
+      hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (isStrict() && version().rule.from.length > 0)),
       overflow: sink,
       findBacklogTimeMs: (id) => sink?.findTimeMs(id),
       hasEventsAwaitingAttributes: () => attributes()?.holdsTaken === true,
@@ -96,7 +98,8 @@ export class StatefulProcessor {
       isHeld: alarmEnds.isRunning,
       run: (output) => this.#runOutput(output),
     };
-    return new KeyedRule(keyedDeps, plan, { name, strict });
+    keyed = new KeyedRule(keyedDeps, plan, { name, strict, onDataNodes: 'joined' });
+    return keyed;
   }
 
   /**

@@ -2,18 +2,21 @@ import type { Observable } from 'rxjs';
 import type { Duration } from '../../config/units.ts';
 
 /**
- * Data that all nodes read and change, without a majority. Each map, counter, set or queue is held by one node, its
+ * Data that all nodes read and change. Each map, counter, set or queue is held by one node, its
  * owner. Names have 1 to 256 bytes, keys and members 1 to 1024. Values are JSON, up to 64 KiB.
  *
  * A call waits up to 10 s for the owner. A call that fails with `link-lost` or `deadline-exceeded` may still have taken
  * effect. Observables continue after an outage, and complete when the node stops.
+ *
+ * With a registry, a collection is available only on the side of a partition that has its majority, and never starts
+ * again empty. With the node option `strict: false`, both sides continue and are merged.
  */
 export interface SharedData {
   map<Value = unknown>(name: string): SharedMap<Value>;
   counter(name: string): SharedCounter;
   set(name: string): SharedSet;
   queue<Value = unknown>(name: string): SharedQueue<Value>;
-  /** Lets this node store shared data from now on. The first call to a collection does the same. */
+  /** Loads shared data now instead of at the first call. Nodes hold replicas without this call. */
   join(): Promise<void>;
 }
 
@@ -21,7 +24,7 @@ export interface SharedData {
 export interface SharedCollection {
   /** Deletes everything, in steps of 2,000 entries. */
   clear(): Promise<void>;
-  /** True if entries may be missing, because the owner and its replica were both dead or partitioned. */
+  /** True if entries may be missing, because all replicas were gone. Never true while shared data is strict. */
   isPartial(): Promise<boolean>;
 }
 
@@ -46,7 +49,7 @@ export interface SharedItemChange<Value> {
   readonly value: Value;
 }
 
-/** Values by key. After a partition heals, the newest value of each key wins. */
+/** Values by key. In a merge, the newest value of each key wins. */
 export interface SharedMap<Value = unknown> extends SharedCollection {
   get(key: string): Promise<Value | undefined>;
   set(key: string, value: Value, options?: SharedWriteOptions): Promise<void>;
@@ -72,7 +75,7 @@ export interface LocalMap<Value = unknown> {
   close(): void;
 }
 
-/** An integer that starts at 0. After a partition heals, the changes of both sides count. */
+/** An integer that starts at 0. In a merge, the changes of both sides count. */
 export interface SharedCounter extends SharedCollection {
   /** Adds an integer, 1 by default. Resolves with the new value. */
   add(amount?: number): Promise<number>;
@@ -81,7 +84,7 @@ export interface SharedCounter extends SharedCollection {
   readonly value$: Observable<number>;
 }
 
-/** A set of strings. After a partition heals, it has the members of both sides. */
+/** A set of strings. After a merge, it has the members of both sides. */
 export interface SharedSet extends SharedCollection {
   /** Resolves with `false` if it was already a member. Its time to live is replaced in that case too. */
   add(member: string, options?: SharedWriteOptions): Promise<boolean>;
@@ -103,7 +106,7 @@ export interface SharedTakeOptions {
   readonly signal?: AbortSignal;
 }
 
-/** A first-in, first-out queue. After a partition heals, it has the items of both sides. */
+/** A first-in, first-out queue. After a merge, it has the items of both sides. */
 export interface SharedQueue<Value = unknown> extends SharedCollection {
   push(value: Value): Promise<void>;
   /** Removes the oldest item and resolves with it, or with `undefined` if there is none. */

@@ -1,7 +1,6 @@
-import { replicationFactorOf } from '../../host/replication-factor.ts';
 import { defineFeature, type Feature } from '../../host/feature.ts';
-import { RoleSuccession } from '../../state/placement/api/role-succession.ts';
-import { hasStoredRole } from '../../state/placement/api/stored-roles.ts';
+import { findStoringMembers } from '../../host/member-traits.ts';
+import { hasStoredRole, watchRole } from '../../state/placement/api/stored-roles.ts';
 import { placement } from '../../state/placement/feature.ts';
 import type { SharedData } from './api.ts';
 import { createSharedData } from './create-shared-data.ts';
@@ -23,14 +22,13 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
         host.environment.logger[level]('this node keeps no replicas of shared data', { error });
       });
     };
-    // A node that took over data from a leaving node has it on disk, even if its own program never uses it.
-    const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
-    // With replication (the option `copies`), every node starts the feature, because a write needs replicas on other
-    // nodes even if only one node uses shared data.
-    //
-    // A node with neither stored data nor replication does not start it now. It only registers `join` with
-    // `RoleSuccession`, which calls it when a stopping node needs another node to take over its shared data.
-    if (isStored || replicationFactorOf(host) !== undefined) join();
-    else new RoleSuccession(host.clusterParts.placementTable, roleName).offer(join);
+    const { storage, clusterParts } = host;
+    if (storage !== undefined && hasStoredRole(storage.state, roleName)) join();
+    // As soon as any node uses shared data, all data nodes hold its replicas, or all nodes if none has data.
+    else {
+      watchRole(clusterParts.placementTable, roleName, () => {
+        if (storage !== undefined || findStoringMembers(clusterParts).length === 0) join();
+      });
+    }
   },
 });

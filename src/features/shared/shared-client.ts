@@ -25,11 +25,6 @@ export interface SharedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /**
-   * True on a node with replication. A collection then becomes unavailable on the minority side of a network partition,
-   * because maps and queues cannot merge without loss.
-   */
-  readonly isStrict?: boolean;
   /** Resolves when placement can hand the collections over, or when no node will take them. */
   readonly findSuccessor: () => Promise<void>;
   /** Called with the number of entries that no other node has taken over when this node leaves. */
@@ -50,13 +45,13 @@ export class SharedClient {
   #idCount = 0;
 
   constructor(deps: SharedDeps) {
-    const { placement, clock, random, logger, isStrict = false } = deps;
+    const { placement, clock, random, logger } = deps;
     this.clock = clock;
     this.#deps = deps;
     this.#idPrefix = `${Math.floor(clock.wallMs()).toString(36)}.${random.below(0x1_0000_0000).toString(36)}`;
     this.#owner = new SharedOwner(
       placement,
-      { strict: isStrict, abandoned: deps.abandoned },
+      { abandoned: deps.abandoned },
       { clock, logger, createId: () => this.createId() },
     );
   }

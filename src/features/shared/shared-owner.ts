@@ -21,7 +21,7 @@ export class SharedOwner {
   readonly #ticker: Ticker;
   #isStopping = false;
 
-  constructor(placement: Placement, role: Pick<PlacementRole, 'strict' | 'abandoned'>, deps: OwnerDeps) {
+  constructor(placement: Placement, role: Pick<PlacementRole, 'abandoned'>, deps: OwnerDeps) {
     this.#deps = deps;
     this.#ticker = new Ticker(deps.clock, {
       tickMs,
@@ -34,6 +34,9 @@ export class SharedOwner {
     this.#role = placement.join({
       name: roleName,
       slots: slotCount,
+      // Maps and queues cannot merge without loss, and a counter would repeat its values.
+      strict: 'default',
+      onDataNodes: 'joined',
       ...role,
       handle: ({ slot, key, body }) => {
         this.#ticker.wake();

@@ -43,6 +43,12 @@ export const nodeFields = fields({
     about: 'keep all data on 1, 2 or 3 nodes (default: 3 with three voters or more, otherwise 1)',
   }),
   /**
+   * `false` keeps shared data, objects and the state of rules available on both sides of a network partition, and
+   * without a registry. The changes of one side can then be dropped. An object type or a rule can set its own `strict`.
+   * Use the same value on all nodes.
+   */
+  strict: boolean({ defaultValue: true, variable: 'SCALEBUS_STRICT' }),
+  /**
    * Maximum time that a report from an infrequent sender is held, so that it can be batched with others
    * and share their calls and fsyncs. This delays the acknowledgement and the delivery to streams, rules and bridges.
    * Live subscribers are not delayed. Lower it for battery-powered devices, at the cost of CPU time; `0` disables it.

@@ -16,7 +16,7 @@ import type { Unlisten } from '../../base/listeners.ts';
 export interface Placement {
   /**
    * Lets this node own and replicate slots of a role. Slots arrive through `PlacementRole.loaded`. Throws `in-use`
-   * if this node has already joined the role, and `invalid-options`.
+   * if this node has already joined the role, and `invalid-options`, also if it needs a registry and can expect none.
    */
   join(role: PlacementRole): PlacedRole;
   /**
@@ -53,7 +53,7 @@ export interface PlacementRole {
   /**
    * Number of replicas of each record, including the owner's. With 3, a change waits for all replicas that respond, and
    * for at least two. Each owner applies its own value, so nodes may differ.
-   * @defaultValue the option `copies` of the node, else 2
+   * @defaultValue the number of replicas of the data nodes, but at least 2
    */
   readonly copies?: 1 | 2 | 3;
   /**
@@ -75,17 +75,28 @@ export interface PlacementRole {
   readonly delaysStartup?: boolean;
   /**
    * `false`: an owner confirms nothing while the role has no other node, so its changes wait.
-   * @defaultValue true, but false for stored replicas on a node with the option `copies`
+   * @defaultValue true, but false for stored replicas on a node with two or three replicas
    */
   readonly confirmAlone?: boolean;
   /**
-   * Guarantees that a key never has two owners, even in a partition. This needs a registry and two nodes in the role,
-   * and keys are unavailable where the registry has no majority. It cannot be combined with `copies: 1` or
-   * `lease: false`. A role keeps its mode until all of its nodes request the other one, see `PlacedRole.isStrict`. Only
-   * records from before that change are merged.
+   * Guarantees that a key never has two owners, even in a partition. This needs a registry, and keys are unavailable
+   * where it has no majority. A change needs two replicas, but only one if the data nodes keep one. It cannot be
+   * combined with `copies: 1` or `lease: false`. A role keeps its mode until all of its nodes request the other one, see
+   * `PlacedRole.isStrict`. Only records from before that change are merged.
+   *
+   * `'default'` is for a user who has made no choice. The role is then strict unless the node has `strict: false`, or
+   * no second owner is possible: on loopback without a registry, and on the only voter while it is alone in the role.
+   * Without data nodes, one replica is enough.
    * @defaultValue false
    */
-  readonly strict?: boolean;
+  readonly strict?: boolean | 'default';
+  /**
+   * Keeps the replicas of a stored role on nodes with a data directory, if the cluster has any. Other nodes can own
+   * slots, but do not count as replicas. With `'recruited'`, data nodes that do not run the role join it to hold
+   * replicas. With `'joined'`, the module makes them join.
+   * @defaultValue every node of the role counts as a replica
+   */
+  readonly onDataNodes?: 'recruited' | 'joined';
   /**
    * Runs a call on the node that owns its key. Calls to one key may run concurrently; ordering them is up to the
    * module. The returned changes are stored and confirmed before the caller gets the response.
@@ -121,7 +132,7 @@ export interface PlacementRole {
    * running calls have ended. `lost`: another node took over; writes of calls that are still running are rejected.
    */
   released?(slot: number, reason: 'handed-over' | 'lost'): void;
-  /** @internal Called when this node leaves the role with records, and no other node is left to take them. */
+  /** @internal Called when this node leaves the role with records that no disk has, and no other node takes them. */
   abandoned?(records: number): void;
 }
 
@@ -214,6 +225,8 @@ export interface PlacedRole {
    * Otherwise the list is empty.
    */
   listBlockingNodes?(): readonly string[];
+  /** @internal True if the other nodes of the role could serve all slots without this one. */
+  readonly hasSuccessors?: boolean;
   /** @internal True if this node is stopping, and the nodes that it needs to confirm a change have all left the role. */
   readonly isLastToStop?: boolean;
   /**

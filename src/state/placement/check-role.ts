@@ -19,7 +19,7 @@ export function checkRole(role: PlacementRole): void {
   checkInteger('format', format, 1, formatMax);
   if (!isValidSlotCount(slots)) throw optionError('slots', `give a power of two up to ${slotsMax}`, slots);
   checkInteger('copies', copies, 1, 3);
-  if (role.strict === true && (copies === 1 || role.lease === false)) {
+  if ((role.strict ?? false) !== false && (copies === 1 || role.lease === false)) {
     throw optionError(
       'strict',
       'it needs two replicas and a lease: remove `copies: 1` and `lease: false`',

@@ -4,7 +4,8 @@
  * token, and the in-sync replicas (`holders`). `listedIn` is the token under which that list was written.
  *
  * An *epoch* identifies one start of a node: `epoch` is the owner's, and `epochs` are those of the replicas when they
- * were listed. `leased` means that the owner serves only while it has a lease from each replica.
+ * were listed, or 0 for one without a data directory. `leased` means that the owner serves only while it
+ * has a lease from each replica.
  */
 import type { SlotClaim } from './machine/strict-ledger.ts';
 

@@ -6,7 +6,7 @@ import { hostOf } from '../../host/host-of.ts';
 import { registry } from '../registry/feature.ts';
 import { sinks } from '../sinks/feature.ts';
 import type { Placement } from './api.ts';
-import { hasStoredRole } from './api/stored-roles.ts';
+import { hasStoredRole, whenAnyRole } from './api/stored-roles.ts';
 import { dataDirectoryContract } from './data-directory-contract.ts';
 import type { PlacementHostOptions, RunningPlacement } from './start.ts';
 
@@ -26,8 +26,16 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
       { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },
       { id: 'node' },
     );
-    // Start placement now, because the rules of other nodes may need this node for their replicas.
+    // The rules and objects of other nodes may need this node for their replicas.
     if (replicationFactorOf(host) !== undefined) await host.use(placement);
+    else {
+      whenAnyRole(host.clusterParts.placementTable, () => {
+        host.use(placement).catch((error: unknown) => {
+          const level = host.stopRequested.cancelled ? 'debug' : 'error';
+          host.environment.logger[level]('this node keeps no replicas for other nodes', { error });
+        });
+      });
+    }
   },
 });
 

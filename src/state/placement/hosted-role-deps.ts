@@ -8,6 +8,7 @@ import type { Registry } from '../registry/api.ts';
 import type { StateStore } from '../../io/storage/state-store.ts';
 import type { RoleView } from './role-view.ts';
 import type { PlacementRole } from './api.ts';
+import type { ClusterSetup } from './cluster-setup.ts';
 import type { DegradedNodes } from './api/degraded-nodes.ts';
 import type { PlacementMachine } from './machine/placement-machine.ts';
 import type { PlacementEvent } from './machine/role-context.ts';
@@ -33,7 +34,8 @@ export interface HostedRoleDeps {
   readonly state: StateStore | undefined;
   readonly dataDirectories: MemberDataDirectories;
   readonly registry: () => Registry;
-  /** The option `copies` of the node, which is the default number of replicas. */
+  readonly setup: ClusterSetup;
+  /** The number of replicas of this node, if it has a data directory and more than one. */
   readonly copies: ReplicationFactor | undefined;
   /** The host on which a node runs. Replicas are placed on different hosts. */
   readonly hostOf: (node: string) => string;

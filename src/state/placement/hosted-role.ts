@@ -1,6 +1,7 @@
 import { after, type MonotonicMs } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import type { ReplicationFactor } from '../../host/replication-factor.ts';
 import { countReplicas, findInSyncFollower } from './machine/confirmations.ts';
 import { keyToSlot } from './machine/key-slot.ts';
 import type { PlacementMachine } from './machine/placement-machine.ts';
@@ -19,7 +20,7 @@ import { RoleMode } from './role-mode.ts';
 import type { RoleDefinition, HostedRoleDeps } from './hosted-role-deps.ts';
 import { RoleOutsiders } from './role-outsiders.ts';
 import { RolePhases } from './role-phases.ts';
-import { chooseSettings } from './role-settings.ts';
+import { chooseSettings, type RoleDisks } from './role-settings.ts';
 import { RoleStanding } from './role-standing.ts';
 import { RoleStore } from './stored/role-store.ts';
 import { createFullError, findFullFollower } from './stored/store-capacity.ts';
@@ -81,6 +82,9 @@ export class HostedRole implements PlacedRole {
    * then.
    */
   #hasChangedSinceModeSwitch = false;
+  #hasOwnedSlots = false;
+  /** The number of replicas, which a node without a data directory learns from the data nodes of the role. */
+  #replicas: ReplicationFactor | undefined;
   /** When the changes of `writeUnconfirmed` were last flushed. */
   #flushedAt = 0;
   /** Set once `leave` or `erase` was called: the promise of `leave`, and its deadline. */
@@ -92,13 +96,13 @@ export class HostedRole implements PlacedRole {
     const { clock, machine: placementMachine, view: roleView, table, logger, state: stateStore } = deps;
     this.#definition = definition;
     this.#deps = deps;
+    this.#replicas = deps.copies;
     this.name = definition.name;
     this.slots = roleView.slots;
     this.ready = new Promise((resolve) => {
       this.#resolveReady = resolve;
     });
     const { format = 1, stored = true } = definition;
-    const requestsStrict = (): boolean => this.#definition.strict === true;
     this.#health = new RoleHealth(this.name, deps.concerns);
     this.#callbacks = new RoleCallbacks(definition, logger, () => {
       deps.count('dropped-changes');
@@ -110,7 +114,8 @@ export class HostedRole implements PlacedRole {
     const ledgerDeps = () => ({ registry: deps.registry(), clock, logger });
     this.#mode = new RoleMode({
       view: roleView,
-      requestsStrict,
+      requestsStrict: (isStrict) => this.#requestsStrict(isStrict),
+      isPresumedStrict: definition.strict === true || deps.setup.missesRegistry,
       wasStrict: this.#store?.isStrict === true,
       ledgerDeps,
     });
@@ -139,7 +144,8 @@ export class HostedRole implements PlacedRole {
     });
     this.#store?.load(context);
     placementMachine.roles.set(this.name, this.#roleMachine);
-    this.#phases = new RolePhases(context, roleView, this.#store?.members ?? [], logger);
+    const awaited = { storedPeers: this.#store?.members ?? [], dataNode: this.#isVolatile && !this.isStrict };
+    this.#phases = new RolePhases(context, roleView, awaited, logger);
     const row = { slots: this.slots, copies: context.settings.copies, format, strict: this.isStrict };
     this.#ownRows = new OwnRows(
       this.name,
@@ -161,9 +167,18 @@ export class HostedRole implements PlacedRole {
     return this.#mode.ledger !== undefined;
   }
 
-  /** False if the role needs a second node to confirm a change, which is to acknowledge it as safely stored. */
+  /** False if the role needs a second node or the registry to confirm a change. */
   get confirmsAlone(): boolean {
-    return this.#definition.strict !== true && this.#roleMachine.context.settings.confirmAlone;
+    return this.#definition.strict !== true && !this.isStrict && this.#roleMachine.context.settings.confirmAlone;
+  }
+
+  /** True if the role cannot serve, because it is strict and no registry has appeared. */
+  get missesRegistry(): boolean {
+    return this.isStrict && this.#deps.setup.missesRegistry;
+  }
+
+  get hasSuccessors(): boolean {
+    return this.#roleMachine.context.hasSuccessors;
   }
 
   /** False while the role is starting or ending on this node. */
@@ -201,6 +216,7 @@ export class HostedRole implements PlacedRole {
   redefine(definition: RoleDefinition): void {
     this.#definition = definition;
     this.#callbacks.role = definition;
+    if (definition.methods !== undefined) this.#ownRows.setMethods(definition.methods);
     this.#ownRows.setMode(this.isStrict, this.#createStatus(this.#roleMachine.context.standing));
     this.nodesChanged();
   }
@@ -360,6 +376,7 @@ export class HostedRole implements PlacedRole {
         zone: zoneOf(name),
         isSettled: phase === 'settled',
         isCopyOnly: stance.isCopyOnly === true,
+        isVolatile: stance.isVolatile === true,
       });
     }
     // Store which nodes to wait for after a restart. This call only adds nodes: with the phase `new`, absent ones are
@@ -368,6 +385,12 @@ export class HostedRole implements PlacedRole {
     this.#roleMachine.context.settings = this.#createSettings();
     this.#roleMachine.context.hasMixedModes = this.#mode.isMixed;
     this.#roleMachine.setCandidates(candidates, clock.now());
+  }
+
+  /** Called when the registry has appeared or the data nodes have changed, before a slot can begin in the old mode. */
+  setupChanged(now: MonotonicMs): void {
+    this.#checkMode(now);
+    this.nodesChanged();
   }
 
   tick(now: MonotonicMs): void {
@@ -383,7 +406,8 @@ export class HostedRole implements PlacedRole {
     if (now - this.#flushedAt >= unconfirmedFlushMs) {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
-      this.#health.check(this.#roleMachine.context);
+      const missesRegistry = this.#definition.strict === 'default' && this.#deps.setup.missesRegistry;
+      this.#health.check(this.#roleMachine.context, missesRegistry);
       this.#health.checkDefinitions([...this.#deps.view.mismatched], [...(this.#mode.ledger?.unreadable ?? [])]);
       // Store the role's nodes and the record format. The stored format never decreases, so 1 leaves it as it is until
       // this node has settled.
@@ -498,7 +522,9 @@ export class HostedRole implements PlacedRole {
     const { view } = this.#deps;
     const { context } = this.#roleMachine;
     const mode = this.#mode;
-    const hasModeChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllPresent, now);
+    // A node without any slot so far has nothing to merge, so it becomes strict as if it had just joined.
+    const isBlank = !this.isStrict && !this.#hasOwnedSlots && this.#store === undefined;
+    const hasModeChanged = mode.tick(this.#leaving === undefined && (isBlank || this.#phases.areAllPresent), now);
     if (hasModeChanged) {
       if (this.#hasChangedSinceModeSwitch && context.ledger === undefined && mode.isOverruled) {
         this.#health.reportOverruledChanges();
@@ -520,15 +546,49 @@ export class HostedRole implements PlacedRole {
    * `standing`, which says whether it sees a majority of the role's nodes.
    */
   #createStatus(standing: RoleStance['standing']): RoleStance {
-    const { strict = false, isCopyOnly } = this.#definition;
-    const isFull = this.#store?.isFull === true;
-    const flags = { ...(isCopyOnly && { isCopyOnly }), ...(isFull && { isFull }) };
-    return { wantsStrict: strict, isFirm: this.#mode.hasListedReplicas, standing, ...flags };
+    const { isCopyOnly, onDataNodes, stored } = this.#definition;
+    return {
+      wantsStrict: this.#mode.requestsStrict,
+      isFirm: this.#mode.hasListedReplicas,
+      standing,
+      ...(isCopyOnly && { isCopyOnly }),
+      ...(this.#store?.isFull === true && { isFull: true }),
+      ...(this.#isVolatile && { isVolatile: true }),
+      ...(onDataNodes === 'recruited' && stored !== false && { isRecruiting: true }),
+      ...(this.#deps.copies !== undefined && { hasReplication: true }),
+    };
+  }
+
+  #requestsStrict(isStrict: boolean): boolean {
+    const { view, setup } = this.#deps;
+    const { strict = false } = this.#definition;
+    if (!this.isCopyOnly) return strict === 'default' ? setup.requestsStrict(isStrict, view.nodes.size > 0) : strict;
+    // A node that only holds replicas follows the nodes that run the role.
+    const running = [...view.nodes.values()].filter(({ stance }) => stance.isCopyOnly !== true);
+    return running.length === 0 ? isStrict : running.some(({ stance }) => stance.wantsStrict);
+  }
+
+  /** True if this node counts as no replica, because other nodes have data directories and it has none. */
+  get #isVolatile(): boolean {
+    const { onDataNodes, stored } = this.#definition;
+    const { state, setup } = this.#deps;
+    return onDataNodes !== undefined && stored !== false && state === undefined && setup.hasDataNodes;
+  }
+
+  #findDisks(): RoleDisks {
+    const { view, setup } = this.#deps;
+    const disks = this.#isVolatile ? 'others' : this.#store === undefined ? 'none' : 'own';
+    for (const { stance, copies } of disks === 'others' ? view.nodes.values() : []) {
+      if (stance.hasReplication === true && this.#replicas !== 3) this.#replicas = copies === 3 ? 3 : 2;
+    }
+    const awaitsUpgrade = this.#definition.onDataNodes !== undefined && setup.awaitsUpgrade(view.nodes);
+    return { disks, replicas: awaitsUpgrade ? undefined : this.#replicas };
   }
 
   #createSettings(): RoleSettings {
     return {
-      ...chooseSettings(this.#definition, this.#deps.copies, this.isStrict),
+      ...chooseSettings(this.#definition, this.#findDisks(), this.isStrict),
+      isMemoryOnly: this.#definition.strict === 'default' && this.#deps.setup.isMemoryOnly,
       slots: this.slots,
       isCopyOnly: this.isCopyOnly,
       isShared: this.#definition.isShared?.bind(this.#definition),
@@ -547,6 +607,7 @@ export class HostedRole implements PlacedRole {
         void clock.setTimer(after(clock.now(), 0.5), () => placementMachine.proceed(this.name, clock.now())),
       isRunning: (slot) => this.#calls.isRunning(slot),
       loaded: (slot) => {
+        this.#hasOwnedSlots = true;
         this.#ownRows.slotChanged(slot);
         this.#callbacks.loaded(slot);
         this.#calls.resume(slot);
@@ -612,7 +673,10 @@ export class HostedRole implements PlacedRole {
         'start this node again with its data directory, and stop no other until scalebus_placement_incomplete is 0';
       this.#deps.logger.warn(message, { role: this.name });
     }
-    if (hasNoSuccessors) this.#reportAbandoned();
+    if (hasNoSuccessors && this.#deps.setup.isMemoryOnly) this.#reportAbandoned();
+    // The records end with this node, so a later one must not wait for them.
+    const { isMemoryOnly = false } = this.#roleMachine.context.settings;
+    if (hasNoSuccessors && isMemoryOnly && !this.#health.hasUnavailableSlots) this.#mode.ledger?.endClaims();
     this.end();
   }
 

@@ -6,6 +6,7 @@ import type { Unlisten } from '../../base/listeners.ts';
 import type { PayloadView } from '../../base/payload-view.ts';
 import type { WheelEntry } from '../../base/time/timer-wheel.ts';
 import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/api.ts';
+import { missingRegistryRemedy } from './cluster-setup.ts';
 import type { KeyCall as KeyCallRequest } from './api.ts';
 import { findMissingMethod } from './api/missing-method.ts';
 import type { ArrivedCall, CallId } from './arrived-call.ts';
@@ -37,6 +38,8 @@ export interface KeyCallContext {
   nextSequence(): number;
   /** Finds the route to the key's owner. `hint` is the owner that a redirect named. */
   findTarget(queue: CallQueue, hint: string | undefined): CallTarget;
+  /** True if a role cannot serve, because it is strict and no registry has appeared. */
+  missesRegistry(role: string): boolean;
   /** A node whose version of the role has this method. */
   findNodeWith(role: string, method: string): string | undefined;
   /**
@@ -174,7 +177,10 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       return;
     }
     const what = `${this.key} of ${this.request.role}`;
-    const time = `within ${this.#timeoutMs} ms`;
+    const cause = this.#context.missesRegistry(this.request.role)
+      ? `, for want of a registry: ${missingRegistryRemedy}`
+      : '';
+    const time = `within ${this.#timeoutMs} ms${cause}`;
     this.#rejectWith(
       this.#mayHaveRun || this.#hadLostAttempt
         ? new ClusterError(

@@ -91,6 +91,10 @@ export class KeyCaller implements KeyCallContext {
     else this.#draining = { open: this.#deadlines.size, upTo: this.#lastSequence, done };
   }
 
+  missesRegistry(role: string): boolean {
+    return this.#deps.findHosted(role)?.missesRegistry === true;
+  }
+
   nextSequence(): number {
     return (this.#lastSequence += 1);
   }

@@ -27,6 +27,9 @@ import type { SharedTable, TableChange } from '../../cluster/table/api.ts';
 import type { DegradedNodes } from './api/degraded-nodes.ts';
 import { acceptCall, type ArrivingCallsDeps } from './arriving-calls.ts';
 import { checkKey, checkRole } from './check-role.ts';
+import { type ClusterSetup, missingRegistryRemedy } from './cluster-setup.ts';
+import { hasStoredRole } from './api/stored-roles.ts';
+import { RecruitedReplicas } from './recruited-replicas.ts';
 import { KeyCaller } from './key-caller.ts';
 import { PeerChannels } from './peer-channels.ts';
 import { nodeRowKey, nodeRowValue } from '../../host/placement-node-row.ts';
@@ -60,7 +63,8 @@ export interface NodePlacementDeps {
   readonly retainedRecords?: RetainedRecords | undefined;
   readonly dataDirectories: MemberDataDirectories;
   readonly zoneOf: ZoneOf;
-  /** The option `copies` of the node. */
+  readonly setup: ClusterSetup;
+  /** The number of replicas of this node, if it has a data directory and more than one. */
   readonly copies: ReplicationFactor | undefined;
   /** Returns the registry. Called only for strict roles. */
   readonly registry: () => Registry;
@@ -92,6 +96,9 @@ export class NodePlacement implements Placement {
    * then lose its own.
    */
   readonly #erasing = new Set<string>();
+  /** The roles that a module of this node has joined, also those that it has left since. */
+  readonly #moduleRoles = new Set<string>();
+  readonly #recruited: RecruitedReplicas | undefined;
   readonly #counts: Record<string, number> = {};
   readonly #unlisten: readonly Unlisten[];
   readonly #ticker: Ticker;
@@ -110,7 +117,7 @@ export class NodePlacement implements Placement {
   #isClosed = false;
 
   constructor(deps: NodePlacementDeps) {
-    const { links, membership, table, clock, exposeStacks } = deps;
+    const { links, membership, table, clock } = deps;
     this.#deps = deps;
     this.#warningLog = new WarningLog(deps.clock, deps.logger);
     this.#capacity = new StoreCapacity(deps.state, deps.health, this.#warningLog);
@@ -154,6 +161,14 @@ export class NodePlacement implements Placement {
       requestTakeover: (node, role, slot) => this.#channels.sendSlot(node, role, { kind: 'want', slot }),
       listStarved: () => deps.degraded.listStarvedPeers(),
     });
+    this.#recruited = deps.state && this.#createRecruited(deps.state);
+    this.#unlisten = this.#listen();
+    this.#refresh();
+    this.#ticker.start();
+  }
+
+  #listen(): readonly Unlisten[] {
+    const { links, membership, table, clock, exposeStacks, setup } = this.#deps;
     const incomingCallDeps: ArrivingCallsDeps = {
       clock,
       links,
@@ -164,7 +179,10 @@ export class NodePlacement implements Placement {
         return hosted !== undefined;
       },
     };
-    this.#unlisten = [
+    return [
+      setup.listen(() => {
+        for (const hosted of this.#hostedRoles.values()) hosted.setupChanged(clock.now());
+      }),
       links.serve('placement', (incoming) =>
         incoming.interaction === 'channel' ? this.#channels.accept(incoming) : acceptCall(incoming, incomingCallDeps),
       ),
@@ -175,8 +193,18 @@ export class NodePlacement implements Placement {
       membership.listen(() => this.#refresh()),
       table.listen((change) => this.#tableChanged(change)),
     ];
-    this.#refresh();
-    this.#ticker.start();
+  }
+
+  #createRecruited(state: StateStore): RecruitedReplicas {
+    const { table, logger, copies, stopRequested } = this.#deps;
+    return new RecruitedReplicas(table, {
+      logger,
+      hasReplication: copies !== undefined,
+      findView: (role) => this.#findView(role),
+      mayJoin: (role) => !stopRequested.cancelled && !this.#hostedRoles.has(role) && !this.#moduleRoles.has(role),
+      isStored: (role) => hasStoredRole(state, role),
+      join: (name, { slots, format, strict }) => void this.join({ ...replicaOnly, name, slots, format, strict }),
+    });
   }
 
   get counts(): PlacementCounts {
@@ -190,9 +218,7 @@ export class NodePlacement implements Placement {
    */
   holdReplicas({ name, slots, strict }: SinkRole): boolean {
     if (this.#hostedRoles.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
-    // Only owners merge records after a partition, so this node can never drop changes in a merge, and declares itself
-    // lossless.
-    this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
+    this.join({ ...replicaOnly, name, slots, strict });
     return true;
   }
 
@@ -206,7 +232,12 @@ export class NodePlacement implements Placement {
     checkRole(role);
     const { name, slots = slotsDefault } = role;
     const replicaRole = this.findReplicaOnly(name);
-    if (replicaRole?.slots === slots) {
+    if (role.strict === 'default' && this.#deps.setup.expectsNoRegistry) {
+      const reason = `other machines can reach this node, so ${name} needs a registry to keep its state in a network partition`;
+      throw new ClusterError('invalid-options', `${reason}: ${missingRegistryRemedy}`);
+    }
+    if (role.onDataNodes === 'recruited') this.#moduleRoles.add(name);
+    if (replicaRole?.slots === slots && role.stored !== false) {
       replicaRole.redefine(role);
       return replicaRole;
     }
@@ -242,6 +273,7 @@ export class NodePlacement implements Placement {
       dataDirectories,
       registry,
       copies,
+      setup: this.#deps.setup,
       machine: this.#machine,
       hostOf: (node) => this.#hostOf(node),
       zoneOf: this.#deps.zoneOf,
@@ -341,6 +373,7 @@ export class NodePlacement implements Placement {
     this.#tickedAt = now;
     this.#idleDelayMs = 0;
     this.#machine.view.isReady = this.#present.isReady(now);
+    this.#recruited?.tick();
     this.#machine.tick(now);
     for (const hosted of this.#hostedRoles.values()) hosted.tick(now);
     this.#capacity.check();
@@ -349,6 +382,7 @@ export class NodePlacement implements Placement {
 
   /** Returns how long the next tick may be delayed because nothing is going on; `undefined` if it may not. */
   #computeIdleDelay(): number | undefined {
+    if (this.#recruited?.isCheckDue === true) return undefined;
     for (const hosted of this.#hostedRoles.values()) if (!hosted.isSteady) return undefined;
     const idleDelayMs = this.#machine.tryIdle(this.#deps.clock.now());
     this.#idleDelayMs = idleDelayMs ?? 0;
@@ -404,6 +438,7 @@ export class NodePlacement implements Placement {
     const { node } = change;
     if (change.kind === 'gone') {
       for (const view of this.#views.values()) view.remove(node.name);
+      this.#recruited?.nodeGone();
       this.#refresh();
       return;
     }
@@ -411,11 +446,13 @@ export class NodePlacement implements Placement {
       this.#refresh();
       return;
     }
+    const value = change.kind === 'set' ? change.value : undefined;
+    this.#recruited?.rowChanged(change.key, value);
+    if (this.#recruited?.isCheckDue === true) this.#ticker.wake();
     const key = readRoleKey(change.key);
     const view = key === undefined ? undefined : this.#views.get(key.role);
     if (key === undefined || view === undefined) return;
     this.#ticker.wake();
-    const value = change.kind === 'set' ? change.value : undefined;
     // A key without `part` is the node's main row for the role. The others each list a part of the slots that it owns.
     if (key.part === undefined) {
       view.setNode(node.name, value);
@@ -460,6 +497,9 @@ export class NodePlacement implements Placement {
     this.#counts[event] = (this.#counts[event] ?? 0) + 1;
   }
 }
+
+/** Only owners merge records after a partition, so a node that only holds replicas never drops changes. */
+const replicaOnly = { isLossless: true, isCopyOnly: true, onDataNodes: 'joined', handle: refuseCall } as const;
 
 function refuseCall(): never {
   throw new ClusterError('unavailable', 'this node only keeps replicas of the role', { ran: false });

@@ -9,6 +9,7 @@ import {
   type RoleRow,
   type RoleStance,
   slotsPerRow,
+  stanceToFlags,
   writeCounters,
   writeMethods,
   writeRoleRow,
@@ -109,12 +110,6 @@ export class OwnRows {
   }
 }
 
-function isSameStance({ wantsStrict, isFirm, isCopyOnly, isFull, standing }: RoleStance, other: RoleStance): boolean {
-  return (
-    wantsStrict === other.wantsStrict &&
-    isFirm === other.isFirm &&
-    isCopyOnly === other.isCopyOnly &&
-    isFull === other.isFull &&
-    standing === other.standing
-  );
+function isSameStance(left: RoleStance, right: RoleStance): boolean {
+  return left.standing === right.standing && stanceToFlags(left) === stanceToFlags(right);
 }

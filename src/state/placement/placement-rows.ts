@@ -11,7 +11,8 @@
  *     sync              varint milliseconds that its fsyncs take; present if that is long
  *     role NAME         u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict,
  *                       u8 1 if its disk fails, and the stance: u8 flags, u8 standing
- *                       flags: 1 requests strict, 2 firm, 4 only holds replicas, 16 its store is full
+ *                       flags: 1 requests strict, 2 firm, 4 only holds replicas, 16 its store is full,
+ *                       32 counts as no replica, 64 recruits data nodes, 128 needs two disks
  *     owned PART NAME   for each of 256 slots from PART * 256 on: varint counter of its term, 0 if not owned
  *     successor NAME    empty; the node is shutting down, and needs another node in the role
  *     methods NAME      varint hash of each of `PlacementRole.methods`
@@ -65,6 +66,12 @@ export interface RoleStance {
   readonly isCopyOnly?: true;
   /** The node's state store is full, so the slots that it holds should not grow. */
   readonly isFull?: true;
+  /** The node has no data directory although others have, so it counts as no replica. */
+  readonly isVolatile?: true;
+  /** The node requests that data nodes join the role to hold replicas. */
+  readonly isRecruiting?: true;
+  /** The node has two or three replicas. Nodes without a data directory learn that from it. */
+  readonly hasReplication?: true;
   /**
    * Whether the node was recently with a majority or a minority of the role's nodes. A merge after a partition uses it.
    */
@@ -132,10 +139,16 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.u8(phases.indexOf(phase));
   writer.u8(strict ? 1 : 0);
   writer.u8(isFailing === true ? 1 : 0);
-  const { wantsStrict, isFirm, isCopyOnly, isFull, standing } = stance;
-  writer.u8((wantsStrict ? 1 : 0) | (isFirm ? 2 : 0) | (isCopyOnly === true ? 4 : 0) | (isFull === true ? 16 : 0));
-  writer.u8(standings.indexOf(standing));
+  writer.u8(stanceToFlags(stance));
+  writer.u8(standings.indexOf(stance.standing));
   return writer.take();
+}
+
+/** The flags of a role's row, as listed at the top of this file. */
+export function stanceToFlags(stance: RoleStance): number {
+  let flags = (stance.wantsStrict ? 1 : 0) | (stance.isFirm ? 2 : 0);
+  for (const [name, flag] of optionalFlags) if (stance[name] === true) flags |= flag;
+  return flags;
 }
 
 /** Returns `undefined` if the row is malformed or of a later version. */
@@ -150,14 +163,8 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const flags = reader.u8();
   const standing = standings[reader.u8()] ?? 'unknown';
   if (!reader.ok || version !== rowVersion || phase === undefined || !isValidSlotCount(row.slots)) return undefined;
-  const [isCopyOnly, isFull] = [(flags & 4) !== 0, (flags & 16) !== 0];
-  const stance = {
-    wantsStrict: (flags & 1) !== 0,
-    isFirm: (flags & 2) !== 0,
-    standing,
-    ...(isCopyOnly && { isCopyOnly }),
-    ...(isFull && { isFull }),
-  };
+  let stance: RoleStance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing };
+  for (const [name, flag] of optionalFlags) if ((flags & flag) !== 0) stance = { ...stance, [name]: true };
   return { ...row, phase: (flags & settledRoleFlagOf040) === 0 ? phase : 'settled', strict, isFailing, stance };
 }
 
@@ -185,6 +192,13 @@ export function readCounters(value: Uint8Array | undefined): readonly number[] {
 }
 
 const rowVersion = 1;
+const optionalFlags = [
+  ['isCopyOnly', 4],
+  ['isFull', 16],
+  ['isVolatile', 32],
+  ['isRecruiting', 64],
+  ['hasReplication', 128],
+] as const;
 const phases: readonly RolePhase[] = ['new', 'settled', 'leaving'];
 
 /** How badly a node is starved of CPU time. */

@@ -1,7 +1,9 @@
 import type { NodeHealth } from '../../host/node-health.ts';
 import type { RoleInfo } from './api.ts';
 import { claimsPath } from './claim-json.ts';
+import { missingRegistryRemedy } from './cluster-setup.ts';
 import type { RoleContext } from './machine/role-context.ts';
+import { listAwaitable } from './machine/strict-ledger.ts';
 
 /**
  * Raises and clears the warnings that `scalebus status` shows for one role of placement: keys that are unavailable,
@@ -18,6 +20,7 @@ export class RoleHealth {
   #droppedRecordCount = 0;
   #hasUnavailableSlots = false;
   #aloneSince: number | undefined;
+  #registryMissingSince: number | undefined;
   #clearStoppedWarning: (() => void) | undefined;
   #clearDiskWarning: (() => void) | undefined;
   #clearSingleDiskWarning: (() => void) | undefined;
@@ -29,6 +32,10 @@ export class RoleHealth {
     this.#health = health;
   }
 
+  get hasUnavailableSlots(): boolean {
+    return this.#hasUnavailableSlots;
+  }
+
   /** Reports that a merge discarded one side of a record. */
   reportDroppedChanges(): void {
     this.#droppedRecordCount += 1;
@@ -37,7 +44,7 @@ export class RoleHealth {
       subject: this.#subject,
       message: `Separated nodes changed the same records, and the changes of one side were dropped. Records: ${this.#droppedRecordCount}.`,
       remedy:
-        'Check these records. To prevent it, give objects a `merge` function, or make the keys strict, as the node option `copies` does.',
+        'Check these records. To prevent it, give objects a `merge` function, or give the cluster a registry and remove `strict: false`.',
     });
   }
 
@@ -66,26 +73,29 @@ export class RoleHealth {
     // for all replicas that the registry lists. Otherwise any absent node may have its records, as may the outsiders
     // that have reported newer changes.
     const nodes = unowned.flatMap(({ index, awaitedReplicas }) =>
-      ledger.knows(index) ? (awaitedReplicas ?? ledger.claimOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
+      ledger.knows(index) ? (awaitedReplicas ?? listAwaitable(ledger.claimOf(index))) : [...absent, ...outsidersAhead],
     );
     return { slots: unowned.length, nodes: [...new Set(nodes)].filter((node) => !ledger.isLost(node)).toSorted() };
   }
 
-  /** Updates the warnings about unavailable slots and a missing second node. Called regularly. */
-  check(context: RoleContext): void {
-    const { ranking, settings, self, now, outsidersAhead } = context;
+  /** Updates the warnings about unavailable slots, a missing registry and a missing second node. Called regularly. */
+  check(context: RoleContext, missesRegistry: boolean): void {
+    const { settings, now, outsidersAhead } = context;
     const { slots, nodes } = this.findWaiting(context);
     this.#hasUnavailableSlots = slots > 0;
-    this.#aloneSince = ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
+    const isShort = context.otherReplicaNodes < (settings.disksMin ?? 1);
+    this.#aloneSince = isShort ? (this.#aloneSince ?? now) : undefined;
+    this.#registryMissingSince = missesRegistry ? (this.#registryMissingSince ?? now) : undefined;
     const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
     this.#setSingleDiskWarning(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
     // Forget the outsiders with newer changes once no slot is waiting, or once they have joined the role.
     for (const node of outsidersAhead) if (slots === 0 || context.peers.has(node)) outsidersAhead.delete(node);
     if (slots > 0) this.#raiseWaiting(context, { slots, nodes });
+    else if (now - (this.#registryMissingSince ?? now) > aloneMs) this.#raiseMissingRegistry(context);
     else if (isAlone && !settings.confirmAlone) {
       this.#raiseStopped(
-        'Changes wait, because no second node can keep a replica.',
-        'Start another node that runs the same. Only keys that you have defined yourself can do without one, with `copies: 1`.',
+        `Changes wait, because no ${settings.disksMin === 1 ? 'node with a data directory' : 'second node'} can keep a replica.`,
+        'Start the nodes with data directories, or else another node that runs the same. Only keys that you have defined yourself can do without one, with `copies: 1`.',
       );
     } else {
       this.#clearStoppedWarning?.();
@@ -155,7 +165,7 @@ export class RoleHealth {
     this.#clearDefinitionWarning?.();
   }
 
-  /** Warns while the role confirms changes with a single disk, because the option `copies` promises two. */
+  /** Warns while the role confirms changes with a single disk, because the cluster promises two. */
   #setSingleDiskWarning(hasOneDisk: boolean): void {
     if (hasOneDisk) {
       this.#clearSingleDiskWarning ??= this.#health.raise({
@@ -195,6 +205,17 @@ export class RoleHealth {
     }
   }
 
+  /** A role that was serving before the registry became necessary keeps doing so, and is only at risk. */
+  #raiseMissingRegistry({ ledger }: RoleContext): void {
+    const isStrict = ledger !== undefined;
+    this.#clearStoppedWarning = this.#health.raise({
+      kind: isStrict ? 'stopped' : 'at-risk',
+      subject: this.#subject,
+      message: `The cluster has no registry, so ${isStrict ? 'calls wait' : 'a network partition can drop changes'}.`,
+      remedy: missingRegistryRemedy,
+    });
+  }
+
   #remedyToJoinRole(nodes: readonly string[]): string {
     return (
       `Let ${nodes.join(' and ')} define these keys again. To discard what only these nodes have, run ` +
@@ -214,5 +235,5 @@ function remedyToStartNodes(nodes: readonly string[]): string {
   );
 }
 
-/** How long this node must be the only one of the role before that causes a warning. */
+/** How long the registry or a second node must be missing before that causes a warning. */
 const aloneMs = 10_000;

@@ -5,8 +5,10 @@ import type { RoleView } from './role-view.ts';
 
 export interface RoleModeDeps {
   readonly view: RoleView;
-  /** Whether the role's definition on this node requests strict mode. */
-  readonly requestsStrict: () => boolean;
+  /** Whether this node requests strict mode, given the mode that it is in. */
+  readonly requestsStrict: (isStrict: boolean) => boolean;
+  /** The mode that `requestsStrict` is given before the role has one. */
+  readonly isPresumedStrict: boolean;
   /** True if the data directory records that the role was strict. */
   readonly wasStrict: boolean;
   readonly ledgerDeps: () => RegistryLedgerDeps;
@@ -45,8 +47,13 @@ export class RoleMode {
   constructor(deps: RoleModeDeps) {
     this.#deps = deps;
     this.hasListedReplicas = deps.wasStrict;
-    const isStrict = deps.wasStrict || this.#mustBeStrict || (deps.requestsStrict() && !this.#isAnyPeerAgainstStrict);
+    const isRequested = deps.requestsStrict(deps.isPresumedStrict);
+    const isStrict = deps.wasStrict || this.#mustBeStrict || (isRequested && !this.#isAnyPeerAgainstStrict);
     if (isStrict) this.#createLedger();
+  }
+
+  get requestsStrict(): boolean {
+    return this.#deps.requestsStrict(this.ledger !== undefined);
   }
 
   /** True while another node is in the other mode. No slot (group of keys) gets a new owner then. */
@@ -103,9 +110,9 @@ export class RoleMode {
 
   /** Updates `#objectors`. Returns true if all present nodes request the other mode. */
   #noteObjectors(now: MonotonicMs): boolean {
-    const { view, requestsStrict } = this.#deps;
+    const { view } = this.#deps;
     const isStrict = this.ledger !== undefined;
-    let allRequestOtherMode = requestsStrict() !== isStrict;
+    let allRequestOtherMode = this.requestsStrict !== isStrict;
     for (const [node, row] of view.nodes) {
       if (row.stance.wantsStrict === isStrict) {
         this.#objectors.set(node, now);
@@ -134,7 +141,7 @@ export class RoleMode {
   get #mustBeStrict(): boolean {
     const rows = this.#peerRows;
     // Strict mode has ended and no node wants it back, so rows that still say `strict` are only outdated.
-    const isRequested = this.#deps.requestsStrict() || rows.some(({ stance }) => stance.wantsStrict);
+    const isRequested = this.requestsStrict || rows.some(({ stance }) => stance.wantsStrict);
     if (this.#hasStrictModeEnded && !isRequested) return false;
     return rows.some(({ strict, stance }) => strict && stance.isFirm);
   }

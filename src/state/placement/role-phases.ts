@@ -4,7 +4,7 @@ import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
 import { isFullyReplicated } from './machine/confirmations.ts';
 import { noHistory } from './machine/history.ts';
 import type { RoleContext } from './machine/role-context.ts';
-import type { RolePhase } from './placement-rows.ts';
+import type { RolePhase, RoleRow } from './placement-rows.ts';
 import type { RoleView } from './role-view.ts';
 
 /**
@@ -31,6 +31,7 @@ export class RolePhases {
   /** The other nodes that may have records: those in the data directory, and those seen since. */
   readonly #knownPeers: Set<string>;
   readonly #storedPeerCount: number;
+  readonly #awaitsDataNode: boolean;
   /** Since when this node has been able to own slots. */
   #servingSince: MonotonicMs | undefined;
   /** True if this node was settled, and shows itself as new only because its registry session has ended. */
@@ -42,8 +43,17 @@ export class RolePhases {
   /** Number of disk failures in close succession, for the backoff. */
   #recentFailureCount = 0;
 
-  /** `storedPeers` are the other nodes that the data directory records for the role. */
-  constructor(context: RoleContext, view: RoleView, storedPeers: readonly string[], logger: Logger) {
+  /**
+   * `storedPeers` are the other nodes that the data directory records for the role. With `dataNode`, this node has no
+   * such directory, and waits instead for any data node to bring the stored records.
+   */
+  constructor(
+    context: RoleContext,
+    view: RoleView,
+    { storedPeers, dataNode }: { readonly storedPeers: readonly string[]; readonly dataNode: boolean },
+    logger: Logger,
+  ) {
+    this.#awaitsDataNode = dataNode;
     this.#context = context;
     this.#roleView = view;
     this.#logger = logger;
@@ -51,7 +61,7 @@ export class RolePhases {
     this.#knownPeers = new Set(storedPeers);
     this.#storedPeerCount = storedPeers.length;
     this.#isFirst = !this.#areOthersSettled;
-    context.isRestoring = storedPeers.length > 0;
+    context.isRestoring = storedPeers.length > 0 || dataNode;
   }
 
   /**
@@ -99,11 +109,8 @@ export class RolePhases {
    */
   nextPhaseByDiskHealth(phase: RolePhase, isFailing: boolean, now: MonotonicMs): RolePhase {
     if (!isFailing && phase !== 'leaving') return phase;
-    const healthyNodes = [...this.#roleView.nodes.values()].filter(
-      (row) => row.phase !== 'leaving' && row.isFailing !== true,
-    );
-    // Taking over needs two other nodes, or one if an owner may confirm changes without a follower.
-    if (healthyNodes.length < (this.#context.settings.confirmAlone ? 1 : 2)) return phase === 'leaving' ? 'new' : phase;
+    const healthyNodes = this.#listReplicaRows().filter((row) => row.phase !== 'leaving' && row.isFailing !== true);
+    if (healthyNodes.length < this.#context.replicasMin) return phase === 'leaving' ? 'new' : phase;
     if (!isFailing) return now - this.#failedAt < this.#standbyMs ? 'leaving' : 'new';
     if (phase !== 'leaving') {
       // Stand by for longer after each repeated failure. A nearly full disk recovers when the slots leave and fails
@@ -122,21 +129,32 @@ export class RolePhases {
     const { nodes } = this.#roleView;
     const failing = isFailing ? [self] : [];
     for (const [name, row] of nodes) if (row.isFailing === true) failing.push(name);
-    const workingCount = nodes.size + 1 - failing.length;
-    return workingCount < (this.#context.settings.confirmAlone ? 1 : 2) ? failing.toSorted() : [];
+    const workingCount = this.#listReplicaRows().length + Number(this.#context.isReplicaNode(self)) - failing.length;
+    return workingCount < this.#context.replicasMin ? failing.toSorted() : [];
+  }
+
+  /** The rows of the other nodes that count as replicas. */
+  #listReplicaRows(): readonly RoleRow[] {
+    const isStrict = this.#context.ledger !== undefined;
+    return [...this.#roleView.nodes.values()].filter(({ stance }) => !isStrict || stance.isVolatile !== true);
   }
 
   /**
    * Updates and returns the nodes that this one must wait for after its next restart, for the caller to store. A node
-   * that is gone stays among them until the slots are fully replicated without it.
+   * that is gone stays among them until the slots are fully replicated without it. A node that counts as no
+   * replica is not among them, because it returns without records.
    */
   updateKnownPeers(phase: RolePhase): readonly string[] {
     const { nodes } = this.#roleView;
-    for (const node of nodes.keys()) this.#knownPeers.add(node);
-    if (this.#knownPeers.size > nodes.size && phase === 'settled' && this.#mayForgetAbsent) {
-      for (const node of this.#knownPeers) if (!nodes.has(node)) this.#knownPeers.delete(node);
+    for (const [node, { stance }] of nodes) {
+      if (stance.isVolatile === true) this.#knownPeers.delete(node);
+      else this.#knownPeers.add(node);
     }
-    if (this.#knownPeers.size === nodes.size) this.#context.areRecordedMembersMissing = false;
+    const absent = [...this.#knownPeers].filter((node) => !nodes.has(node));
+    if (absent.length === 0 || (phase === 'settled' && this.#mayForgetAbsent)) {
+      for (const node of absent) this.#knownPeers.delete(node);
+      this.#context.areRecordedMembersMissing = false;
+    }
     return [...this.#knownPeers];
   }
 
@@ -183,8 +201,10 @@ export class RolePhases {
   #checkRestoreWait(now: MonotonicMs): void {
     const context = this.#context;
     const missing = [...this.#knownPeers].filter((node) => !this.#roleView.nodes.has(node));
+    const mayWait = now - this.#joinedAt < context.limits.restoreMs;
+    if (this.#awaitsDataNode && this.#knownPeers.size === 0 && mayWait && !this.#areOthersSettled) return;
     if (missing.length > 0 && !this.#areOthersSettled) {
-      if (now - this.#joinedAt < context.limits.restoreMs) return;
+      if (mayWait) return;
       context.areRecordedMembersMissing = true;
       const message = 'nodes that had records before the restart are missing: start them, and their records are merged';
       this.#logger.warn(message, { role: this.#roleView.name, missing });

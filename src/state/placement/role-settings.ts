@@ -2,10 +2,17 @@ import type { ReplicationFactor } from '../../host/replication-factor.ts';
 import type { PlacementRole } from './api.ts';
 import type { RoleSettings } from './machine/role-context.ts';
 
+/** Where the replicas of a role can be stored. */
+export interface RoleDisks {
+  /** The number of replicas of the data nodes; `undefined` for one. */
+  readonly replicas: ReplicationFactor | undefined;
+  /** `own`: this node stores the role. `others`: only data nodes count as replicas. `none`: every node counts. */
+  readonly disks: 'own' | 'others' | 'none';
+}
+
 /**
  * Computes the replication settings in effect for a placement *role*, which is one kind of keys. They follow from the
- * role's definition, the node's option `copies` (`nodeReplicas`), and whether it is now *strict*, that is, records its
- * owners in the registry.
+ * role's definition, the data nodes, and whether it is now *strict*, that is, records its owners in the registry.
  *
  * `lease`: an owner serves calls only while it holds a lease from another node; strict roles use leases from their
  * replicas instead. `confirmAlone`: an owner may confirm changes without a second node. `needsTwoHosts`: a change must
@@ -13,17 +20,21 @@ import type { RoleSettings } from './machine/role-context.ts';
  */
 export function chooseSettings(
   definition: PlacementRole,
-  nodeReplicas: ReplicationFactor | undefined,
+  { replicas, disks }: RoleDisks,
   strict: boolean,
-): Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'needsTwoHosts'> {
-  const { copies: requested = nodeReplicas ?? 2, lease = true, stored = true } = definition;
-  const needsTwoHosts = nodeReplicas !== undefined && stored && requested > 1;
+): Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'needsTwoHosts' | 'disksMin'> {
+  const { copies: requested = replicas ?? 2, lease = true, stored = true } = definition;
+  const isVolatile = disks === 'others';
+  const needsTwoHosts = replicas !== undefined && stored && requested > 1 && (strict || !isVolatile);
   const { confirmAlone = !needsTwoHosts } = definition;
+  // A role that asks for strict mode itself is never left to the memory of one node.
+  const isOneReplicaEnough = !needsTwoHosts && (disks === 'own' || (!isVolatile && definition.strict === 'default'));
   return {
     // A role stays strict until all its nodes agree, even if the definition here has one copy.
     copies: strict && requested === 1 ? 2 : requested,
     lease: lease && !strict,
-    confirmAlone: confirmAlone && !strict,
+    confirmAlone: confirmAlone && (!strict || isOneReplicaEnough),
     needsTwoHosts,
+    ...(strict && isVolatile && { disksMin: needsTwoHosts ? 2 : 1 }),
   };
 }

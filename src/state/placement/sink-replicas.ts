@@ -4,6 +4,7 @@ import type { Logger } from '../../base/logger.ts';
 import { atGrid } from '../../base/time/grid.ts';
 import type { SinkDirectory, SinkRole } from '../sinks/api.ts';
 import type { PlacedRole } from './api.ts';
+import { enoughDataNodes } from './recruited-replicas.ts';
 
 export interface SinkReplicasDeps {
   readonly self: string;
@@ -18,18 +19,18 @@ export interface SinkReplicasDeps {
     holdReplicas(role: SinkRole): boolean;
     findReplicaOnly(role: string): Pick<PlacedRole, 'erase'> | undefined;
   };
+  /** True if a change needs two data directories. Otherwise this node holds replicas of every rule. */
+  readonly hasReplication: boolean;
   /** True if this node's data directory already has the role. */
   readonly isStored: (role: string) => boolean;
 }
 
-/** A rule that runs on this many nodes needs no outside replicas: it still has two disks when one node fails. */
-const enoughNodes = 3;
 const checkIntervalMs = 100;
 /** How long a deleted sink may remain in `sinks.listed`, until all nodes have withdrawn it. */
 const unlistMs = 5000;
 
 /**
- * Makes this node hold replicas for rules that run on too few other nodes. It runs on nodes with the option `copies`.
+ * Makes this node hold replicas for rules that run on too few other nodes. It runs on nodes with a data directory.
  *
  * A device's report is acknowledged only when its *sinks*, here rules, have stored their resulting state. If a rule
  * runs on a single node, that state would be on one disk. So this node joins the rule's placement *roles* (the sets of
@@ -99,7 +100,7 @@ export class SinkReplicas {
   }
 
   #updateReplicas(id: string): void {
-    const { self, sinks, isStored } = this.#deps;
+    const { self, sinks, isStored, hasReplication } = this.#deps;
     const roles = sinks.rolesOf(id);
     if (roles === undefined) return;
     const names = roles.map(({ name }) => name);
@@ -108,7 +109,8 @@ export class SinkReplicas {
     const nodes = sinks.nodesOf(id);
     if (nodes.includes(self)) return;
     // A node that has been a replica stays one, because it may be the only one that is left.
-    if (nodes.length >= enoughNodes && !this.#replicatedRoles.has(id) && !names.some(isStored)) return;
+    const areEnough = hasReplication && nodes.length >= enoughDataNodes;
+    if (areEnough && !this.#replicatedRoles.has(id) && !names.some(isStored)) return;
     this.#replicatedRoles.set(id, names);
     for (const role of roles) this.#join(id, role);
   }

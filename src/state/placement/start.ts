@@ -14,6 +14,9 @@ import { registry } from '../registry/feature.ts';
 import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
 import { degradedNodesOf } from './api/degraded-nodes.ts';
 import { hasStoredRole } from './api/stored-roles.ts';
+import { isLoopbackHost } from '../../base/address.ts';
+import { countNamedNodes } from '../../host/named-nodes.ts';
+import { ClusterSetup } from './cluster-setup.ts';
 import { SinkReplicas } from './sink-replicas.ts';
 import { dataDirectoryContract, type SlotEnd } from './data-directory-contract.ts';
 import { readSlotEnds } from './stored/read-slot-ends.ts';
@@ -21,7 +24,10 @@ import { placementMetrics } from './placement-metrics.ts';
 import { retainedRecordsOf } from './api/retained-records.ts';
 
 /** The options of the node that placement reads. */
-export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'>;
+export interface PlacementHostOptions extends Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'> {
+  readonly host: string;
+  readonly strict: boolean;
+}
 
 /** The placement of a running node. */
 export interface RunningPlacement {
@@ -59,6 +65,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     stopRequested: host.stopRequested,
     health: healthOf(host),
     degraded: degradedNodesOf(host),
+    setup: readSetup(host),
     copies: replicationFactorOf(host),
     zoneOf: host.clusterParts.zoneOf,
     state,
@@ -70,11 +77,10 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     registry: () => host.api(registry),
   });
   const isStored = (role: string): boolean => state !== undefined && hasStoredRole(state, role);
-  // With the option `copies`, this node also holds replicas for rules that run on too few other nodes.
-  const sinkReplicas =
-    replicationFactorOf(host) === undefined
-      ? undefined
-      : new SinkReplicas({ self: host.name, clock, logger, sinks: nodeSinksOf(host), placement, isStored });
+  const hasReplication = replicationFactorOf(host) !== undefined;
+  // A data node also holds replicas for rules that run on too few other data nodes.
+  const replicaDeps = { self: host.name, clock, logger, placement, isStored, hasReplication };
+  const sinkReplicas = state && new SinkReplicas({ ...replicaDeps, sinks: nodeSinksOf(host) });
   const stop = (): Promise<void> => {
     sinkReplicas?.stop();
     return placement.stop();
@@ -89,6 +95,18 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     state === undefined || retained?.isHidden(role) === true ? [] : readSlotEnds(state, role);
   const eraseReplicas = async (role: string): Promise<void> => placement.findReplicaOnly(role)?.erase();
   return { placement, readEnds, eraseReplicas, close, stop };
+}
+
+function readSetup(host: FeatureHost<PlacementHostOptions>): ClusterSetup {
+  const { options, environment, clusterParts } = host;
+  return new ClusterSetup({
+    links: clusterParts.links,
+    registry: host.api(registry),
+    hasData: host.storage !== undefined,
+    isStrictByDefault: options.strict,
+    isReachable: !isLoopbackHost(options.host) && environment.isOneMachine !== true,
+    namesOtherNodes: countNamedNodes(options, clusterParts.address) > 1,
+  });
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {

@@ -320,13 +320,18 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   rolesOf(id: string): readonly SinkRole[] | undefined {
-    const entries = this.#list.replicatedEntriesOf(id);
+    const entries = this.#list.runningEntriesOf(id);
     const byName = new Map(entries.flatMap(({ roles = [] }) => roles.map((role) => [role.name, role] as const)));
     return entries.length === 0 ? undefined : [...byName.values()];
   }
 
   nodesOf(id: string): readonly string[] {
     return this.#list.replicatedEntriesOf(id).flatMap(({ node }) => node ?? []);
+  }
+
+  /** Like `nodesOf`, but including the nodes without a data directory. */
+  #allNodesOf(id: string): readonly string[] {
+    return this.#list.runningEntriesOf(id).flatMap(({ node }) => node ?? []);
   }
 
   listen(listener: (deletedId: string | undefined) => void): Unlisten {
@@ -373,7 +378,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
 
   setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void {
     const id = sinkId({ kind, name });
-    if (isDeleted) this.#deleted.set(id, { atMs: this.#host.environment.clock.now(), nodes: this.nodesOf(id) });
+    if (isDeleted) this.#deleted.set(id, { atMs: this.#host.environment.clock.now(), nodes: this.#allNodesOf(id) });
     else this.#deleted.delete(id);
   }
 
@@ -487,7 +492,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const nowMs = this.#host.environment.clock.now();
     for (const [id, deleted] of this.#deleted) {
       const previousNodes = deleted.nodes;
-      deleted.nodes = this.nodesOf(id);
+      deleted.nodes = this.#allNodesOf(id);
       if (nowMs - deleted.atMs > deletionMemoryMs) this.#deleted.delete(id);
       else if (deleted.nodes.length === 0 && previousNodes.length > 0 && previousNodes.every(this.#isMember)) {
         this.#changes.tell(id);

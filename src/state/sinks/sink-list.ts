@@ -162,11 +162,14 @@ export class SinkList {
     return this.#bySink.get(id) ?? [];
   }
 
+  /** The entries of the nodes that run one sink, the newest last. */
+  runningEntriesOf(id: string): readonly SinkEntry[] {
+    return Array.from(this.entriesOf(id), ([, entry]) => entry).filter(({ isAwaited }) => !isAwaited);
+  }
+
   /** The entries of one sink on nodes with a data directory, the newest last. */
   replicatedEntriesOf(id: string): readonly SinkEntry[] {
-    return Array.from(this.entriesOf(id), ([, entry]) => entry).filter(
-      ({ isPlain, isAwaited }) => !isPlain && !isAwaited,
-    );
+    return this.runningEntriesOf(id).filter(({ isPlain }) => !isPlain);
   }
 
   /**

@@ -23,8 +23,9 @@ describe('timers while all disks are full', () => {
     const totalBytes = disks[0]?.totalBytes ?? 0;
     for (const disk of disks) disk.totalBytes = 0;
     await cluster.pass(20_000);
+    // The registry cannot store the session either, so the call does not begin.
     await assert.rejects(nodes.settle(nodes.get('a', 'other').tick(undefined, { timeoutMs: 2000 })), {
-      code: 'deadline-exceeded',
+      code: 'unavailable',
     });
     for (const disk of disks) disk.totalBytes = totalBytes;
     await cluster.pass(15_000);

@@ -1,12 +1,19 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.ts';
+import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 import { counter, ObjectNodes } from './object-nodes.ts';
 
 describe('a handover that does not end in time', () => {
   it('logs a warning with the consequence and the remedy', async () => {
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-    const nodes = await new ObjectNodes(counter).start('ab', { logger, data: 'data' });
+    const nodes = new ObjectNodes(counter);
+    await nodes.start('ab', {
+      logger,
+      data: 'data',
+      strict: false,
+      registry: new MemoryRegistry(nodes.cluster.simulator),
+    });
     const { cluster } = nodes;
     const resume = cluster.disk('a').hang();
     const adding = Promise.allSettled([nodes.get('b', 'k').add(1)]);

@@ -25,6 +25,7 @@ describe('objects and shared data with the option `copies`', function copies() {
     for (const [name, own] of Object.entries(types)) {
       await nodes.settle(node.objects.define(defineObject(name, { state: 0, slots: 1, methods: {}, ...own })));
     }
+    await nodes.settle(node.shared.counter('n').get());
     const infos = (await placementOf(node)).info();
     assert.deepEqual(Object.fromEntries(infos.map((info) => [info.role, Object.values(info.kept)])), {
       $shared: [3, true, false],

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { shared } from '../../../src/features/shared/feature.ts';
-import { hostOf } from '../../../src/host/host-of.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
-import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 let sim: SimCluster;
 let warnings: string[];
@@ -29,11 +27,10 @@ async function startUsers(names: readonly string[], options: NodeOptions = {}): 
 }
 
 describe('shared data at a graceful shutdown', () => {
-  it('survives a rolling deploy to nodes that have not used it, and moves there only when it must', async () => {
+  it('survives a rolling deploy to nodes that have not used it', async () => {
     await startUsers(['a', 'b']);
     await start('c');
     await stop('a');
-    assert.equal(hostOf(sim.node('c')).find(shared), undefined);
     await start('d');
     await stop('b');
     await stop('c');
@@ -81,12 +78,32 @@ describe('shared data at a graceful shutdown', () => {
     assert.deepEqual(warnings, []);
   });
 
-  it('stays in a data directory, with a warning if other nodes keep running', async () => {
+  it('makes calls fail while its only data node is down, instead of starting empty', async () => {
     await startUsers(['a'], { data: '/data' });
     await start('b');
     await stop('a');
-    assert.match(warnings.join(), /stays in the data directory/);
+    await assert.rejects(read('b'), { code: 'unavailable' });
     await start('a', { data: '/data' });
+    await sim.pass(5000);
+    assert.deepEqual([await read('b'), warnings], ['kept', []]);
+  });
+
+  it('continues on data nodes that have never used it', async () => {
+    sim = new SimCluster(1, ['a', 'b', 'c']);
+    await sim.startAll(withReplication(['a', 'b', 'c']));
+    assert.equal(await sim.settle(sim.node('a').shared.counter('invoice').add(42)), 42);
+    await stop('a');
+    assert.equal(await sim.settle(sim.node('b').shared.counter('invoice').add()), 43);
+  });
+});
+
+describe('shared data without data directories', () => {
+  it('survives the crash of the only node that has used it', async () => {
+    await startUsers(['a']);
+    await start('b');
+    await sim.pass(3000);
+    sim.kill('a', 'reset');
+    await sim.pass(10_000);
     assert.equal(await read('b'), 'kept');
   });
 });

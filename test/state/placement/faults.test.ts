@@ -21,7 +21,11 @@ async function begin(strict: boolean): Promise<ReturnType<PlacedNodes['placesOf'
 }
 
 function useNewRegistry(): void {
-  options = { data: 'data', registry: { backend: new MemoryRegistry(nodes.cluster.simulator), sessionMs: 2000 } };
+  options = {
+    data: 'data',
+    ...(nodes.definition.strict === true && { copies: 2 }),
+    registry: { backend: new MemoryRegistry(nodes.cluster.simulator), sessionMs: 2000 },
+  };
 }
 
 async function start(...some: readonly string[]): Promise<void> {

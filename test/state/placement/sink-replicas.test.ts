@@ -15,6 +15,7 @@ describe('replicas for the rules of other nodes', () => {
       self: 'b',
       clock: cluster.simulator,
       logger: silentLogger,
+      hasReplication: true,
       isStored: () => true,
       sinks: {
         listed: new Map([['rule hot', { kind: 'rule', name: 'hot', patterns: [] }]]),

@@ -109,12 +109,7 @@ class ActionServices implements RuleServices {
   }
 
   map(name: string): SharedMap {
-    const { parts } = this.#node;
-    const shared = this.#node.api(sharedFeature);
-    // Join the nodes that store shared maps now, and not at the first use. Otherwise a node that is only a standby for
-    // the rule would hold no replica of the map.
-    shared.join().catch((error: unknown) => parts.logger.debug('shared data is not ready for a rule', { error }));
-    return shared.map(name);
+    return this.#node.api(sharedFeature).map(name);
   }
 
   fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpResponse> {

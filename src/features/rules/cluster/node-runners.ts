@@ -10,7 +10,7 @@ import type { CompiledRule } from '../rule-reader.ts';
 import { RuleRunner } from '../rule-runner.ts';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.ts';
 import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.ts';
-import { replicationFactorOf, replicationOptionOf } from '../../../host/replication-factor.ts';
+import { replicationOptionOf } from '../../../host/replication-factor.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.ts';
 import { actionServicesOf } from './action-services.ts';
@@ -104,10 +104,8 @@ export async function startRunner(
     services: actionServicesOf(node),
     // A rule registers here so that a device's report is acknowledged only after the rule has accepted it.
     sinks: nodeSinksOf(node),
-    // Without replication, a rule stores nothing extra for the reports that it accepts. With replication, the state for
-    // a key of a rule never has two owners.
+    // Without a data directory, a rule stores nothing extra for the reports that it accepts.
     isUnreplicated: replicationOptionOf(node) === undefined,
-    isStrict: replicationFactorOf(node) !== undefined,
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),

@@ -47,7 +47,7 @@ export interface RuleStages {
   readonly isWhereFirst: boolean;
   /**
    * The name under which the rule's state is assigned to nodes and replicated, or `undefined` if the rule is stateless.
-   * `strict` means that a key never has two owners. If it is undefined, the node option `copies` decides.
+   * `strict` means that a key never has two owners. If it is undefined, the node option `strict` decides.
    */
   readonly role: { readonly name: RoleName; readonly strict: boolean | undefined } | undefined;
 }
@@ -248,7 +248,7 @@ export class PlanReader {
     if (strict === true && !hasState) {
       this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
     }
-    // Nodes share the state of a rule only if they use the same role name. Turning on replication can make a rule
+    // Nodes share the state of a rule only if they use the same role name. A registry can make a rule
     // strict, but only an explicit `strict` changes the name, so the rule keeps its state. Adding `total` does change
     // the name: a node that still runs the rule without the total must not own the keys of the new version.
     const roleVariant = (['at', 'total'] as const).find((one) => this.#find(one) !== undefined);

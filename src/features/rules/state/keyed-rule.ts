@@ -67,7 +67,7 @@ export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & 
 };
 
 /** The placement role of a rule. */
-export interface KeyedRole extends Pick<PlacementRole, 'strict' | 'isLossless'> {
+export interface KeyedRole extends Pick<PlacementRole, 'strict' | 'isLossless' | 'onDataNodes'> {
   readonly name: RoleName;
   /** True for a stateless rule that only stores its events. They go to the actions unchanged, see `StoredEvents`. */
   readonly storesEvents?: boolean;
@@ -149,7 +149,7 @@ export class KeyedRule {
       ...roleOptions,
       slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1,
     };
-    this.role = { name, slots: role.slots, strict: roleOptions.strict === true };
+    this.role = { name, slots: role.slots, strict: (roleOptions.strict ?? false) !== false };
     this.#role =
       cluster === undefined
         ? createLocalRole(role)
@@ -180,6 +180,10 @@ export class KeyedRule {
         findOwner: (key) => queryTransport.findOwner(name, key),
         query: (owner, events) => queryTransport.query(owner, name, events),
       });
+  }
+
+  get isStrict(): boolean {
+    return this.#role.placed.isStrict;
   }
 
   /** Number of active alarms on this node. */

@@ -6,6 +6,7 @@
  */
 import type { Registry } from '../../registry/api.ts';
 import { claimsPath, jsonToClaim } from '../claim-json.ts';
+import { listAwaitable } from '../machine/strict-ledger.ts';
 
 /** The strict slots of one role whose replicas are all on the given nodes. */
 export interface LostSlots {
@@ -28,7 +29,7 @@ export async function findLostSlots(
   for (const { path, value, revision } of entries) {
     const [role = '', kind, slot] = path.slice(claimsPath.length + 1).split('/');
     if (kind !== 'slots' || revision < (revisionByPath.get(`${claimsPath}/${role}/ended`) ?? 0)) continue;
-    const replicas = jsonToClaim(value)?.holders ?? [];
+    const replicas = listAwaitable(jsonToClaim(value));
     if (replicas.length === 0 || !replicas.every((node) => nodes.has(node))) continue;
     const slots = roles.get(role) ?? [];
     slots.push(Number(slot));

@@ -11,9 +11,8 @@ const joinMsMax = 5000;
 
 /**
  * Keeps shared data from being lost when the last nodes that hold it shut down. The data is a placement *role* (a set
- * of keys) that any node can join, but nodes that do not use it stay out. A stopping node therefore publishes a request
- * in the shared table, and the other nodes then join the role as its *successors*, to which it can hand the records
- * over.
+ * of keys) that the other nodes join when they see it, which takes a moment. A stopping node therefore publishes a
+ * request in the shared table, and waits for a *successor*: a node in the role that has made no such request.
  */
 export class RoleSuccession {
   readonly #table: SharedTable;
@@ -28,20 +27,6 @@ export class RoleSuccession {
     this.#table = table;
     this.#roleKey = roleKey(role);
     this.#requestKey = successorKey(role);
-  }
-
-  /** Calls `join` whenever another node needs a successor and has none. The listener is never removed. */
-  offer(join: () => void): void {
-    const check = (): void => {
-      const nodes = this.#table.nodes();
-      if (nodes.some((node) => this.#requestsSuccessor(node)) && !nodes.some((node) => this.#isStayingMember(node))) {
-        join();
-      }
-    };
-    this.#table.listen((change) => {
-      if (change.kind === 'gone' || change.key === this.#requestKey || change.key === this.#roleKey) check();
-    });
-    check();
   }
 
   /**

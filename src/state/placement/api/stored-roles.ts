@@ -6,7 +6,7 @@
 import type { SharedTable } from '../../../cluster/table/api.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
 import type { StateStore } from '../../../io/storage/state-store.ts';
-import { roleKey } from '../placement-rows.ts';
+import { readRoleKey, roleKey } from '../placement-rows.ts';
 
 export { keyToSlot } from '../machine/key-slot.ts';
 
@@ -24,6 +24,19 @@ export function watchRole(table: SharedTable, role: string, listener: () => void
   if (table.nodes().some((node) => table.rowsOf(node).has(key))) listener();
   return table.listen((change) => {
     if (change.kind === 'set' && change.key === key) listener();
+  });
+}
+
+/** Calls `listener` once, as soon as another node has joined any role. */
+export function whenAnyRole(table: SharedTable, listener: () => void): void {
+  if (table.nodes().some((node) => [...table.rowsOf(node).keys()].some((key) => readRoleKey(key) !== undefined))) {
+    listener();
+    return;
+  }
+  const unlisten = table.listen((change) => {
+    if (change.kind !== 'set' || readRoleKey(change.key) === undefined) return;
+    unlisten();
+    listener();
   });
 }
 

@@ -2,7 +2,7 @@ import { findOutsidersAhead } from './outsiders.ts';
 import type { RoleContext } from './role-context.ts';
 import type { Source } from './slot-sources.ts';
 import type { Takeover, SlotState } from './slot-state.ts';
-import { isReplica } from './strict-ledger.ts';
+import { isReplica, listAwaitable } from './strict-ledger.ts';
 
 /**
  * Returns the replicas that this node must wait for before it takes over a strict slot, a group of keys that must lose
@@ -30,12 +30,15 @@ export function findAwaitedReplicas(
   // list (`listedIn`). A claim without epochs cannot be checked.
   if (claim?.epochs === undefined || outsiders === undefined) return [];
   const { holders: replicas, epochs, listedIn } = claim;
+  const stored = listAwaitable(claim);
   const responded = sources.filter(([node, history]) => isReplica(claim, node, history));
   // A replica is certainly up to date if it has not restarted since it was listed. It also is if its records are of a
   // later term than the list: that term began with all confirmed changes, and could not confirm more without writing a
-  // new list.
+  // new list. One without a data directory cannot have been restored.
   const isUpToDate = ([node, { newest }]: Source): boolean =>
-    view.findEpoch(node) === epochs[replicas.indexOf(node)] || (newest?.term.counter ?? 0) > listedIn;
+    !stored.includes(node) ||
+    view.findEpoch(node) === epochs[replicas.indexOf(node)] ||
+    (newest?.term.counter ?? 0) > listedIn;
   if (responded.length === 0 || responded.some(isUpToDate)) return [];
   const hasRole = (node: string): boolean => peers.has(node) && view.present.has(node);
   // Each node responds to the takeover with a promise that carries its history. A node that has not joined the role
@@ -43,7 +46,7 @@ export function findAwaitedReplicas(
   // only if the node has been in the role since the takeover began.
   const hasReportedItsDisk = (node: string): boolean =>
     promises.get(node)?.newest !== undefined || (promises.has(node) && replicasInRole.includes(node) && hasRole(node));
-  const unreported = replicas.filter((node) => node !== self && !hasReportedItsDisk(node));
+  const unreported = stored.filter((node) => node !== self && !hasReportedItsDisk(node));
   if (unreported.length === 0) return [];
   // A replica may have restarted with a program that never joins the role. Query these *outsiders* for the newest
   // change on their disks, and remember the responses in case they restart again.
@@ -52,7 +55,7 @@ export function findAwaitedReplicas(
     if (newestChange !== undefined) (slot.outsideEnds ??= new Map()).set(node, newestChange);
   }
   const outsidersAhead = findOutsidersAhead(new Map([...(slot.outsideEnds ?? []), ...newestByOutsider]), responded);
-  const areMostMissing = 2 * responded.length < replicas.length;
+  const areMostMissing = 2 * responded.length < stored.length;
   // Wait for an outsider that has later changes or has not responded yet. Wait for any other replica if it runs the
   // role, and so will report soon, or if most replicas are missing.
   return unreported.filter(

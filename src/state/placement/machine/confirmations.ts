@@ -18,7 +18,7 @@ import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-sta
  */
 export function confirmChanges(context: RoleContext, ownership: Ownership): void {
   const { strict } = ownership;
-  const confirmsAlone = isAlone(context, ownership);
+  const confirmsAlone = strict === undefined ? isAlone(context, ownership) : isListedAlone(context, strict);
   let confirmable = ownership.stored;
   if (strict !== undefined) confirmable = Math.min(confirmable, lastOnAllListed(context, ownership, strict));
   else if (!confirmsAlone) confirmable = Math.min(confirmable, lastOnEnoughFollowers(context, ownership));
@@ -39,7 +39,7 @@ function assertReplicated({ stored, strict, followers }: Ownership, number: numb
     return;
   }
   const { listed, proposed = listed } = strict;
-  invariant(listed.length > 0, 'two listed replicas for a strict change');
+  invariant(confirmsAlone || listed.length > 0, 'two listed replicas for a strict change');
   invariant(countAcknowledging(listed, number) === listed.length, 'a strict change on each listed replica');
   invariant(
     countAcknowledging(proposed, number) === proposed.length,
@@ -73,15 +73,36 @@ export function confirmWhenStored(context: RoleContext, slot: SlotState, ownersh
 
 /** True if the slot has as many replicas of its confirmed changes as it can have. */
 export function isFullyReplicated(context: RoleContext, ownership: Ownership): boolean {
-  if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
-  const { ranking, settings, self, degradedFollower } = context;
+  if (strict === undefined && isAlone(context, ownership)) return true;
+  const { settings, degradedFollower, followersWanted } = context;
   // The nodes of the role that could be followers: all except this one, and except a degraded (slow) follower.
-  const availableCount = ranking.size - Number(ranking.has(self)) - Number(degradedFollower !== undefined);
-  const required = Math.max(1, Math.min(settings.copies - 1, availableCount));
+  const availableCount = context.otherReplicaNodes - Number(degradedFollower !== undefined);
+  const followersMin = settings.disksMin ?? (strict !== undefined && settings.confirmAlone ? 0 : 1);
+  const required = Math.max(followersMin, Math.min(followersWanted, availableCount));
   if (strict === undefined) return followers.values().filter((one) => isInSync(ownership, one)).length >= required;
   const isCurrent = (one: Follower): boolean => followers.get(one.node) === one && isInSync(ownership, one);
-  return isListed(strict) && strict.listed.length >= required && strict.listed.every(isCurrent);
+  return isListed(strict) && countReplicaNodes(context, strict.listed) >= required && strict.listed.every(isCurrent);
+}
+
+/** The number of these followers whose records count as a replica. */
+export function countReplicaNodes(context: RoleContext, followers: readonly Follower[]): number {
+  return followers.filter(({ node }) => context.isReplicaNode(node)).length;
+}
+
+/** True if a change of a strict slot may be confirmed when the owner and these followers have it. */
+export function areEnoughReplicas(context: RoleContext, followers: readonly Follower[]): boolean {
+  const { settings, ranking } = context;
+  const nodes = followers.map(({ node }) => node).filter((node) => context.isReplicaNode(node));
+  if (settings.disksMin === undefined)
+    return settings.confirmAlone || nodes.some((one) => isOnSuitableHost(context, one));
+  if (settings.disksMin === 1) return nodes.length > 0;
+  return nodes.some((one) => nodes.some((other) => one !== other && ranking.areApart(one, other)));
+}
+
+/** True if the registry lists this owner as the only replica, and the role needs no second one. */
+function isListedAlone({ settings }: RoleContext, { claim, listed }: StrictOwnership): boolean {
+  return listed.length === 0 && settings.confirmAlone && claim.listedIn === claim.term.counter;
 }
 
 /** The number of nodes that have all confirmed changes of an owned slot, up to the role's `copies`. */
@@ -155,16 +176,13 @@ function lastOnEnoughFollowers(context: RoleContext, { followers }: Ownership): 
 
 /**
  * The last change that enough followers have, in a strict role. It needs each replica that the registry may list,
- * because any of them can take over. Without a listed follower, nothing is confirmed.
+ * because any of them can take over. Without a listed follower, nothing is confirmed unless one replica is enough.
  */
-function lastOnAllListed(
-  { ledger, degradedFollower }: RoleContext,
-  { followers }: Ownership,
-  strict: StrictOwnership,
-): number {
+function lastOnAllListed(context: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
+  const { ledger, degradedFollower } = context;
   const { claim, listed, proposed } = strict;
   // Nothing is confirmed either if the registry session in which this node claimed the slot has ended.
-  if (listed.length === 0 || ledger?.session !== claim.session) return -1;
+  if ((listed.length === 0 && !isListedAlone(context, strict)) || ledger?.session !== claim.session) return -1;
   let number = Number.POSITIVE_INFINITY;
   for (const { acknowledgedNumber } of listed) number = Math.min(number, acknowledgedNumber);
   // While a new list is being written, the registry may have either list.

@@ -13,6 +13,8 @@ export interface Candidate {
   readonly isSettled: boolean;
   /** True if the node only holds replicas, and owns no slot. */
   readonly isCopyOnly?: boolean;
+  /** True if the node has no data directory although others have. It is the last choice for a replica. */
+  readonly isVolatile?: boolean;
 }
 
 /**
@@ -21,6 +23,8 @@ export interface Candidate {
  * own slots move. A ranking is for one fixed set of nodes; `RoleMachine` replaces it when they change.
  */
 export class Ranking {
+  /** The number of nodes that are not volatile. */
+  readonly durableCount: number;
   readonly #candidates: readonly (Candidate & { readonly hash: number })[];
   readonly #byName: ReadonlyMap<string, Candidate>;
   readonly #hasOwner: boolean;
@@ -40,27 +44,37 @@ export class Ranking {
     // Sort by name, which breaks ties between equal scores.
     this.#candidates = candidates
       .toSorted((left, right) => (left.name < right.name ? -1 : 1))
-      .map(({ name, host, zone, isSettled, isCopyOnly = false }) => ({
+      .map(({ name, host, zone, isSettled, isCopyOnly = false, isVolatile = false }) => ({
         name,
         host,
         zone,
         isSettled,
         isCopyOnly,
+        isVolatile,
         hash: hashText(name),
       }));
     this.#byName = new Map(this.#candidates.map((one) => [one.name, one]));
+    this.durableCount = candidates.filter(({ isVolatile }) => isVolatile !== true).length;
     this.#hasOwner = candidates.some(({ isCopyOnly }) => isCopyOnly !== true);
   }
 
   /** True if a ranking of these nodes would be the same. */
   matches(candidates: readonly Candidate[]): boolean {
-    const isUnchanged = ({ name, host, zone, isSettled, isCopyOnly = false }: Candidate): boolean => {
+    const isUnchanged = ({
+      name,
+      host,
+      zone,
+      isSettled,
+      isCopyOnly = false,
+      isVolatile = false,
+    }: Candidate): boolean => {
       const existing = this.#byName.get(name);
       return (
         existing?.host === host &&
         existing.zone === zone &&
         existing.isSettled === isSettled &&
-        existing.isCopyOnly === isCopyOnly
+        existing.isCopyOnly === isCopyOnly &&
+        existing.isVolatile === isVolatile
       );
     };
     return candidates.length === this.size && candidates.every(isUnchanged);
@@ -100,6 +114,14 @@ export class Ranking {
     return node === undefined ? this.#hasOwner : this.#byName.get(node)?.isCopyOnly === false;
   }
 
+  hasOtherOwner(node: string): boolean {
+    return this.#candidates.some(({ name, isCopyOnly }) => name !== node && isCopyOnly !== true);
+  }
+
+  isVolatile(node: string): boolean {
+    return this.#byName.get(node)?.isVolatile === true;
+  }
+
   isNew(node: string): boolean {
     return this.#byName.get(node)?.isSettled === false;
   }
@@ -124,32 +146,36 @@ export class Ranking {
     return this.#candidates.some(({ name }) => name !== node);
   }
 
-  /** False if both nodes run on one host although there are others. */
+  /** False if both nodes run on one host although there are others with nodes that are not volatile. */
   areApart(left: string, right: string): boolean {
     const host = this.#find(left)?.host;
-    return host !== this.#find(right)?.host || this.#candidates.every((one) => one.host === host);
+    return (
+      host !== this.#find(right)?.host || this.#candidates.every((one) => one.host === host || one.isVolatile === true)
+    );
   }
 
   /**
    * The possible followers of `owner`, the best first: one node of each other zone, then one of each other host, then
-   * the remaining nodes of those hosts, then the nodes on the owner's host.
+   * the remaining nodes of those hosts, then the nodes on the owner's host, and last the volatile nodes.
    */
   followersOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
     const cached = this.#followersByOrder.get(order);
     if (cached?.owner === owner) return cached.nodes;
-    const { host, zone } = this.#find(owner) ?? {};
+    // The host and zone of a volatile owner have no replica yet.
+    const { host, zone } = (this.isVolatile(owner) ? undefined : this.#find(owner)) ?? {};
+    const volatile = order.filter((one) => one.isVolatile === true && one.name !== owner);
     const hosts = new Set<string>();
     // The first node of each other host, the further nodes of those hosts, and the nodes on the owner's host.
     const groups: [Candidate[], Candidate[], Candidate[]] = [[], [], []];
     for (const one of order) {
-      if (one.name === owner) continue;
+      if (one.name === owner || one.isVolatile === true) continue;
       if (one.host === host) groups[2].push(one);
       else groups[hosts.has(one.host) ? 1 : 0].push(one);
       hosts.add(one.host);
     }
     // Use `concat`, because `flat` is much slower.
-    const nodes = spreadOverZones(groups[0], zone, (one) => one.zone).concat(groups[1], groups[2]);
+    const nodes = spreadOverZones(groups[0], zone, (one) => one.zone).concat(groups[1], groups[2], volatile);
     this.#followersByOrder.set(order, { owner, nodes });
     return nodes;
   }

@@ -5,16 +5,16 @@
  * that is being written. `RoleMachine` calls these functions.
  */
 import { invariant } from '../../../base/assert.ts';
-import { isInSync, isOnSuitableHost, isResponsive, isListed } from './confirmations.ts';
+import { areEnoughReplicas, countReplicaNodes, isInSync, isResponsive, isListed } from './confirmations.ts';
 import type { RoleContext } from './role-context.ts';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.ts';
-import type { SlotClaim } from './strict-ledger.ts';
+import { type SlotClaim, volatileEpoch } from './strict-ledger.ts';
 
 /**
  * Writes the list of in-sync replicas if it has changed. Returns true if it needs no change. `onWritten` is called with
  * false if another node may have taken the slot.
  *
- * A failed follower is removed from the list, but the list never shrinks below two nodes. When replication to a
+ * A failed follower is removed from the list, but the list never shrinks below the replicas that a change needs. When replication to a
  * follower has restarted, the list is written again even if the names are the same. That follower may have helped
  * another node take over meanwhile, and the compare-and-set would reveal that.
  */
@@ -32,19 +32,22 @@ export function updateReplicaList(
   const inSync = chooseFollowers(context, ownership);
   if (inSync === undefined) return false;
   const { claim: currentClaim } = strict;
-  // With no in-sync follower, the only possible update is to clear `isLeased`, the flag that says that the owner serves
-  // only while every listed replica grants it a lease.
-  if (inSync.length === 0 && !(currentClaim.isLeased && mayServeAlone(context, ownership))) return false;
-  if (inSync.length > 0 && isListUpToDate(strict, inSync)) return true;
+  const isEnough = areEnoughReplicas(context, inSync);
+  // With too few in-sync followers, the only possible update is to clear `isLeased`, the flag that says that the owner
+  // serves only while every listed replica grants it a lease.
+  if (!isEnough && !(currentClaim.isLeased && mayServeAlone(context, ownership))) return false;
+  if (isEnough && isListUpToDate(strict, inSync)) return true;
   const replicas = [context.self, ...inSync.map(({ node }) => node)];
   // An epoch identifies one run of a node's process, so the next owner can see whether a replica has restarted.
-  const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
-  // Without an in-sync follower, the old list stays and only `isLeased` is cleared. This owner then serves reads for as
-  // long as its registry session lasts, and the next owner must wait until that session has ended.
-  const claim: SlotClaim =
-    inSync.length === 0
-      ? { ...currentClaim, isLeased: false }
-      : { term, session: currentClaim.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
+  const epochs = replicas.map(
+    (node) => (context.isReplicaNode(node) ? context.view.findEpoch(node) : undefined) ?? volatileEpoch,
+  );
+  // With too few followers, the old list stays. An owner whose claim is not leased serves for as long as its registry
+  // session lasts, and the next owner must wait until that session has ended.
+  const list = { holders: replicas, epochs, listedIn: term.counter, isLeased: inSync.length > 0 };
+  const claim: SlotClaim = isEnough
+    ? { term, session: currentClaim.session, ...list }
+    : { ...currentClaim, isLeased: false };
   // The write may take effect even if its response is lost, so each of these replicas must be fit to take over now.
   invariant(
     inSync.every((one) => isInSync(ownership, one)),
@@ -87,7 +90,7 @@ interface Proposal {
 
 /**
  * Writes a claim by compare-and-set. `listedFollowers` are the followers that it lists; if there are none, the old list
- * stays.
+ * stays, unless the claim names a single replica.
  */
 function propose(
   context: RoleContext,
@@ -103,7 +106,7 @@ function propose(
     context.stayAwake(now);
     if (next !== undefined) {
       strict.claim = next;
-      if (listedFollowers.length > 0) strict.listed = listedFollowers;
+      if (listedFollowers.length > 0 || claim.holders.length === 1) strict.listed = listedFollowers;
       strict.proposed = undefined;
       context.servingCheck.invalidate();
     }
@@ -113,28 +116,27 @@ function propose(
 
 /**
  * Returns the followers to list, or `undefined` if the list should wait for one that is about to be in sync. The result
- * is empty unless at least one follower is on a suitable host: another one than the owner's, if the settings require
- * two hosts. A degraded (slow) follower is omitted if a healthy one is on a suitable host.
+ * is empty if they are too few for a confirmation. A degraded (slow) follower is omitted if the healthy ones are enough.
  */
 function chooseFollowers(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
-  const { replicaLeases, now, settings, degradedFollower } = context;
+  const { replicaLeases, now, followersWanted, degradedFollower } = context;
   const responding = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
   const inSync = responding.filter((one) => isInSync(ownership, one) && replicaLeases.isValid(one.node, now));
   const healthy = inSync.filter(({ node }) => node !== degradedFollower);
-  if (degradedFollower !== undefined && healthy.some(({ node }) => isOnSuitableHost(context, node))) return healthy;
-  const hasFollowerApart = inSync.some(({ node }) => isOnSuitableHost(context, node));
-  if (hasFollowerApart && inSync.length >= settings.copies - 1) return inSync;
+  if (degradedFollower !== undefined && healthy.length > 0 && areEnoughReplicas(context, healthy)) return healthy;
+  const isEnough = areEnoughReplicas(context, inSync);
+  if (isEnough && countReplicaNodes(context, inSync) >= followersWanted) return inSync;
   if (responding.some((one) => !inSync.includes(one) && isResponsive(one))) return undefined;
-  return hasFollowerApart ? inSync : [];
+  return isEnough ? inSync : [];
 }
 
 /**
  * True if the owner may serve without an in-sync follower. An owner that is cut off from its followers may still reach
- * the registry. If it served alone, it would keep the slot although it cannot confirm any change. With `needsTwoHosts`,
+ * the registry. If it served alone, it would keep the slot although it cannot confirm any change. With data nodes,
  * changes must go on, so it may serve alone only while it is transferring the records to a new follower.
  */
 function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: Ownership): boolean {
-  if (settings.needsTwoHosts !== true) return true;
+  if (settings.needsTwoHosts !== true && settings.disksMin === undefined) return true;
   return followers.values().some(({ node, transfer }) => transfer !== undefined && !replicaLeases.isLapsed(node));
 }
 
@@ -142,7 +144,7 @@ function isListUpToDate(strict: StrictOwnership, inSync: readonly Follower[]): b
   const { claim: currentClaim, listed } = strict;
   return (
     isListed(strict) &&
-    currentClaim.isLeased &&
+    currentClaim.isLeased === inSync.length > 0 &&
     inSync.length === listed.length &&
     inSync.every((one) => listed.includes(one))
   );

@@ -1,5 +1,6 @@
 import { invariant } from '../../../base/assert.ts';
 import {
+  areEnoughReplicas,
   confirmChanges,
   confirmWhenStored,
   isInSync,
@@ -80,8 +81,10 @@ export class Replicator {
     const responding = followers.values().filter(({ node, isSilent }) => !isSilent && desired.includes(node));
     // At least one follower on a suitable host must be responding, unless the owner may confirm changes alone.
     const isEnough =
-      responding.some((one) => isOnSuitableHost(this.#context, one.node)) ||
-      (desired.length === 0 && this.#context.settings.confirmAlone);
+      ownership.strict === undefined
+        ? responding.some((one) => isOnSuitableHost(this.#context, one.node)) ||
+          (desired.length === 0 && this.#context.settings.confirmAlone)
+        : areEnoughReplicas(this.#context, responding);
     const areLive = isEnough && responding.every((one) => one.phase === 'live');
     const areInSync = areLive && responding.every((one) => isInSync(ownership, one));
     for (const follower of followers.values()) {
@@ -191,8 +194,10 @@ export class Replicator {
     const preferredOwner = ranking.firstOf(slot.index);
     const desiredNodes = preferredOwner === undefined || preferredOwner === self ? [] : [preferredOwner];
     if (settings.copies === 1) return desiredNodes;
-    let missing = settings.copies - 1;
+    let missing = this.#context.followersWanted;
     for (const { name } of ranking.followersOf(slot.index, self).slice(0, missing + limits.sparesMax)) {
+      // The nodes that count as no replica come last.
+      if (!this.#context.isReplicaNode(name)) break;
       if (name !== preferredOwner) desiredNodes.push(name);
       if (followers.get(name)?.isSilent !== true) missing -= 1;
       if (missing === 0) break;

@@ -187,8 +187,35 @@ export class RoleContext {
    * its slots.
    */
   get isClosing(): boolean {
-    const { ranking, settings, self } = this;
-    return !ranking.has(self) && (ranking.size < (settings.confirmAlone ? 1 : 2) || !ranking.hasOwner());
+    return !this.ranking.has(this.self) && !this.hasSuccessors;
+  }
+
+  /** True if the other nodes could own all slots and confirm their changes. */
+  get hasSuccessors(): boolean {
+    return this.otherReplicaNodes >= this.replicasMin && this.ranking.hasOtherOwner(this.self);
+  }
+
+  /** The number of replicas that a change needs. */
+  get replicasMin(): number {
+    return this.settings.disksMin ?? (this.settings.confirmAlone ? 1 : 2);
+  }
+
+  /** The number of followers that an owner wants, not counting volatile ones in a strict role. */
+  get followersWanted(): number {
+    return this.settings.copies - (this.settings.disksMin === undefined ? 1 : 0);
+  }
+
+  /** The number of other nodes in the ranking that can be replicas. */
+  get otherReplicaNodes(): number {
+    const { ranking, self, ledger } = this;
+    if (ledger === undefined) return ranking.size - Number(ranking.has(self));
+    return ranking.durableCount - Number(ranking.has(self) && !ranking.isVolatile(self));
+  }
+
+  /** False for a node whose records do not count: one without a data directory, in a strict role on data nodes. */
+  isReplicaNode(node: string): boolean {
+    if (node === this.self) return this.settings.disksMin === undefined;
+    return this.ledger === undefined || !this.ranking.isVolatile(node);
   }
 
   /** True if this node may become the owner of slots now. */
@@ -314,6 +341,10 @@ export interface RoleSettings {
   readonly confirmAlone: boolean;
   /** A change is confirmed only when two hosts have it, if the role has nodes on two. */
   readonly needsTwoHosts?: boolean;
+  /** Set in a strict role if this node counts as no replica: the number of data nodes that a change needs. */
+  readonly disksMin?: 1 | 2;
+  /** No node has a data directory, so it is useless to wait for a replica that has returned without its records. */
+  readonly isMemoryOnly?: boolean;
   /** This node only holds replicas for the others, and owns no slot. */
   readonly isCopyOnly?: boolean;
   /** True for a key that has the same constant value in every slot, so that a node stores the value only once. */

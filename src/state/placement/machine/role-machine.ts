@@ -116,7 +116,10 @@ export class RoleMachine {
    */
   setDegradedNodes(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
-    const degraded = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
+    const degraded =
+      ranking.durableCount > settings.copies
+        ? undefined
+        : nodes.find((node) => node !== self && !ranking.isVolatile(node));
     if (degraded === this.context.degradedFollower) return;
     this.context.degradedFollower = degraded;
     this.invalidateAllSlots(now);

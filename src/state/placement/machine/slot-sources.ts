@@ -4,7 +4,7 @@
  * registry lists the in-sync replicas (`holders`), and `listedIn` is the counter of the term that wrote the list.
  */
 import { compareNewest, type History } from './history.ts';
-import { isReplica, type SlotClaim, type StrictLedger } from './strict-ledger.ts';
+import { isReplica, listAwaitable, type SlotClaim, type StrictLedger } from './strict-ledger.ts';
 
 /** A node, and the history of its records of a slot. */
 export type Source = readonly [node: string, history: History];
@@ -53,7 +53,7 @@ export function chooseStrictSources(
   // If every listed replica is corrupt or was declared lost by an operator, waiting is useless, so use the best data
   // left.
   const isLostOrCorrupt = (node: string): boolean => ledger.isLost(node) || corrupt.some(([name]) => name === node);
-  return claim.holders.every(isLostOrCorrupt) ? chooseUnlisted(all) : [];
+  return listAwaitable(claim).every(isLostOrCorrupt) ? chooseUnlisted(all) : [];
 }
 
 /**

@@ -15,7 +15,7 @@ export interface SlotClaim {
   readonly session: string;
   /** The in-sync replicas: the nodes that have every confirmed change. Empty until an owner has listed them. */
   readonly holders: readonly string[];
-  /** The epoch of each replica when it was listed, if that is known. */
+  /** The epoch of each replica when it was listed, if that is known; `volatileEpoch` for one without a disk. */
   readonly epochs?: readonly number[] | undefined;
   /** The counter of the term that listed the replicas. No later term has confirmed anything. */
   readonly listedIn: number;
@@ -52,6 +52,14 @@ export interface StrictLedger {
   isAlive(session: string): boolean;
   /** Writes a claim by compare-and-set. `done` is called once, and never synchronously. */
   write(slot: number, claim: SlotClaim, ifRevision: number, done: LedgerWritten): void;
+}
+
+/** Stands in a claim for the epoch of a replica without a data directory. No running node has this epoch. */
+export const volatileEpoch = 0;
+
+/** The listed replicas that can return with their records after a restart, so that it is worth waiting for them. */
+export function listAwaitable(claim: Pick<SlotClaim, 'holders' | 'epochs'> | undefined): readonly string[] {
+  return claim?.holders.filter((_, index) => claim.epochs?.[index] !== volatileEpoch) ?? [];
 }
 
 /** True if a node has every confirmed change. A listed node that started again without its records does not count. */

@@ -286,9 +286,13 @@ export class Takeovers {
   }
 
   /** True if the owner that the registry names is certainly not serving. */
-  #isOwnerInactive({ index }: SlotState, claim: LedgerEntry | undefined): boolean {
+  #isOwnerInactive({ index, contents }: SlotState, claim: LedgerEntry | undefined): boolean {
     const { ledger, view, directory, starvedNodes } = this.#context;
     if (claim === undefined || ledger?.isAlive(claim.session) !== true) return true;
+    // The only replica was an earlier run of this node, which has ended, because this run has its data directory.
+    const { name } = view.self;
+    const wasAlone = claim.term.node === name && claim.holders.length === 1;
+    if (wasAlone && isReplica(claim, name, contents.history)) return true;
     // Any other owner confirms this with its promise.
     if (starvedNodes.includes(claim.term.node) && directory.hasReleased(index, claim.term)) return true;
     return (
@@ -382,13 +386,17 @@ export class Takeovers {
    * later changes.
    */
   #selectSources(slot: SlotState, takeover: Takeover): readonly Source[] {
-    const { ledger } = this.#context;
+    const { ledger, settings } = this.#context;
     const all = this.#historiesByNode(slot, takeover);
     const awaited = findAwaitedReplicas(this.#context, slot, takeover, all);
     slot.awaitedReplicas = awaited.length > 0 ? awaited : undefined;
     if (ledger === undefined) return chooseSources(all);
     if (this.#mayMissReplicas(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
-    const chosen = chooseStrictSources(all, takeover.claim, ledger);
+    // A replica that responds without its records has lost them for good if no node has a disk.
+    const isLost = (node: string): boolean =>
+      ledger.isLost(node) || (settings.isMemoryOnly === true && all.some(([name]) => name === node));
+    const { mayHaveNonStrictRecords } = ledger;
+    const chosen = chooseStrictSources(all, takeover.claim, { isLost, mayHaveNonStrictRecords });
     // Wait while an outsider may have later changes than the chosen nodes.
     const outsidersAhead = takeover.outside === undefined ? [] : findOutsidersAhead(takeover.outside, chosen);
     for (const node of outsidersAhead) this.#context.outsidersAhead.add(node);
@@ -405,13 +413,13 @@ export class Takeovers {
   }
 
   /**
-   * True if the registry does not know the replicas of a strict slot, and at least two nodes are absent. A confirmed
-   * change is on two nodes, so the absent ones may be the only ones that have it.
+   * True if the registry does not know the replicas of a strict slot, and as many nodes are absent as a confirmed
+   * change needs. They may be the only ones that have it.
    */
   #mayMissReplicas({ index }: SlotState): boolean {
-    const { ledger, absent } = this.#context;
-    if (ledger === undefined || absent.length < 2 || ledger.knows(index)) return false;
-    return absent.filter((node) => !ledger.isLost(node)).length >= 2;
+    const { ledger, absent, replicasMin, settings } = this.#context;
+    if (ledger === undefined || absent.length < replicasMin || ledger.knows(index)) return false;
+    return settings.isMemoryOnly !== true && absent.filter((node) => !ledger.isLost(node)).length >= replicasMin;
   }
 
   #collect(slot: SlotState, takeover: Takeover, chosen: readonly Source[]): void {
