@@ -206,7 +206,7 @@ describe('the messages that an event from the other side of an edge link causes 
       const site = await openSite();
       const valves = await connectValves(site, 'edge');
       const pause = (paused: boolean) =>
-        site.settle(site.edge.rpc.client(ruleContract).pause({ name: 'leak', paused }));
+        site.settle(site.edge.rpc.client(ruleContract).pause({ name: 'leak', paused, discard: !paused }));
       for (const side of state === 'paused' ? sides : (['hub'] as const)) await site.apply(side, stateless);
       await site.cut();
       if (state === 'paused') await pause(true);

@@ -6,7 +6,9 @@ import { pauseRule, resumeRule } from '../../../src/features/rules/node-rules.ts
 import { ruleContract } from '../../../src/features/rules/operations.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
-import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { TenantSite } from '../../cluster/access/tenant-site.ts';
+import { message } from '../../features/broker/broker-fixture.ts';
 import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 
 const from = "name: r, from: '/device/tank/{id}/message/property/report'";
@@ -161,6 +163,48 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
     }
   });
 }
+
+describe('a paused rule', function () {
+  this.timeout(180_000);
+
+  it('of a tenant keeps its reports until the tenant resumes it over HTTP @slow', async () => {
+    const site = await TenantSite.start();
+    await site.apply('admin@acme', `{ kind: rule, ${from}, select: value.properties.level, to: /out }`);
+    await site.plant.pass(3000);
+    const outputs: unknown[] = [];
+    site.node.bus.subscribe('/*/acme/out', ({ value }) => void outputs.push(value));
+    const device = await site.connect('admin@acme', 't');
+    for (const [level, discard] of [false, true].entries()) {
+      await site.read('admin@acme', 'rules/pause', { name: 'r', paused: true });
+      device.send({ ...message('tank/t/report', JSON.stringify({ level }), 1), messageId: 1 });
+      await site.plant.pass(3000);
+      assert.deepEqual([device.take(), outputs.length], [['puback 1 0x0'], level]);
+      await site.read('admin@acme', 'rules/pause', { name: 'r', paused: false, discard });
+      await site.plant.pass(5000);
+      assert.deepEqual(outputs, [0]);
+    }
+  });
+
+  it('gets a replicated backlog, also if it runs on a gateway without data @slow', async () => {
+    const cluster = new SimCluster(1, ['a', 'b', 'c', 'g']);
+    const stores = ['a', 'b', 'c'];
+    await cluster.settle(Promise.all(stores.map((name) => cluster.start(name, withReplication(stores)))));
+    const gateway = await cluster.settle(cluster.start('g'));
+    await cluster.pass(3000);
+    const outputs: unknown[] = [];
+    gateway.bus.subscribe('/out', ({ value }) => void outputs.push(value));
+    await cluster.settle(startRunner(gateway, yamlToRules(levels, gateway.parts.clock)));
+    await cluster.settle(pauseRule(gateway, 'r'));
+    const sinks = must(durablePublisherOf(gateway), 'a durable publisher');
+    assert.equal((await cluster.settle(sinks.keep(topicOf('t'), { properties: { level: 1 } }))).kind, 'kept');
+    const [backlog] = await cluster.settle(gateway.streams.list());
+    cluster.kill(must(backlog?.home, 'the leader of the backlog'), 'reset');
+    await cluster.pass(10_000);
+    await cluster.settle(resumeRule(gateway, 'r'));
+    await cluster.until(() => outputs.length > 0);
+    assert.deepEqual(outputs, [1]);
+  });
+});
 
 function topicOf(id: string): string {
   return `/device/tank/${id}/message/property/report`;

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { mock } from 'node:test';
 import { must } from '../../../src/base/assert.ts';
 import type { StreamSettings } from '../../../src/state/streams/api.ts';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
@@ -34,7 +33,6 @@ async function interruptRemoval(): Promise<void> {
 
 describe('the entry of a stream in the sink list', () => {
   afterEach(() => {
-    mock.restoreAll();
     nodes.killAll();
   });
 

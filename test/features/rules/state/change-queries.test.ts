@@ -274,7 +274,7 @@ describe('a report that leaves an alarm active', function () {
     await cluster.pass(4000);
     for (const name of ['a', 'c']) rules.runner(name).pause('r', true);
     await cluster.pass(60_000);
-    for (const name of ['a', 'c']) rules.runner(name).pause('r', false);
+    for (const name of ['a', 'c']) rules.runner(name).pause('r', false, true);
     const next = `${head}alarm: { raise: value > 80, times: 2, within: 15s }`;
     const replace = (name: string) =>
       rules.runner(name).replace(must(yamlToRules(next, cluster.simulator)[0], 'a rule'));

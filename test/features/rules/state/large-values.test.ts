@@ -166,10 +166,9 @@ describe('a rule with large values', () => {
     }
     assert.deepEqual(listed, [...keys, ...keys]);
     cluster.node('a').bus.publish('/in/new', { hot: true, note });
-    await cluster.pass(1000);
-    const concern = healthOf(cluster.node(rules.ownerOf('new') ?? ''))
-      .listRaisedWarnings()
-      .find(({ subject }) => subject === 'rule r');
-    assert.match(concern?.remedy ?? '', /max-old-space-size/);
+    await cluster.pass(4000);
+    const warnings = cluster.running.flatMap((name) => healthOf(cluster.node(name)).listRaisedWarnings());
+    const concern = warnings.find(({ subject }) => subject === 'the overflow of rule r');
+    assert.match(concern?.message ?? '', /max-old-space-size/);
   });
 });
