@@ -85,7 +85,7 @@ const definitionFlags = fields({
     '2 or 3 nodes have each record, and one takes over',
     unchecked<1 | 2 | 3>(positiveInteger),
   ),
-  strict: flag('--strict', 'two replicas or more, and never two leaders; needs a registry', boolean()),
+  strict: flag('--strict', 'two replicas or more, and never two leaders; the default with replicas', boolean()),
   partitions: flag('--partitions <N>', 'split the stream by key; the number cannot change', positiveInteger),
   keyLevels: flag('--key-levels <N>', 'the first levels of a topic that choose its partition', positiveInteger),
 });
