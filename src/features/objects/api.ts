@@ -78,8 +78,8 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
   /**
    * An object never has two owners, never starts again empty, and stops in a half without a majority. It needs a
    * registry. Where no node has a data directory, an explicit `true` also needs two nodes.
-   * @defaultValue true, unless the type has `merge`, `copies: 1` or `stored: false`, the node has `strict: false`, or it
-   * runs on loopback without a registry
+   * @defaultValue true, unless the type has `merge`, `copies: 1` or `stored: false`, the node has `strict: false`,
+   * or it runs on loopback without a registry
    */
   readonly strict?: boolean;
   /** Stores the state in the data directory, on nodes that have one. @defaultValue true */

@@ -476,7 +476,8 @@ export const ruleFields = fields(
     placement: choice(['one', 'spread'], { defaultValue: 'one' }),
     /**
      * Ensures that a key never has two owners. Processing stops in a part of the cluster that has no majority.
-     * @defaultValue true for a rule with state, unless the node has `strict: false` or runs on loopback without a registry
+     * @defaultValue true for a rule with state, unless the node has `strict: false` or runs on loopback
+     * without a registry
      */
     strict: boolean(),
   },

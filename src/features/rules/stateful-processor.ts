@@ -75,8 +75,9 @@ export class StatefulProcessor {
     const host = ruleHostOf(this.#parts);
     const { name, strict = 'default' } = must(role, 'the role of a rule with state');
     const sink = replication.kind === 'standalone' ? undefined : replication.sink;
-    let keyed: KeyedRule | undefined = undefined;
-    const isStrict = (): boolean => keyed?.isStrict ?? strict !== false;
+    // Slots can be loaded before the constructor of `KeyedRule` has returned.
+    const joined: { keyed?: KeyedRule } = {};
+    const isStrict = (): boolean => joined.keyed?.isStrict ?? strict !== false;
     const keyedDeps: KeyedRuleDeps = {
       ...partsToKeyedDeps(this.#parts, cluster),
       ...createFinders(plan.name, cluster, () => version().removed),
@@ -98,8 +99,8 @@ export class StatefulProcessor {
       isHeld: alarmEnds.isRunning,
       run: (output) => this.#runOutput(output),
     };
-    keyed = new KeyedRule(keyedDeps, plan, { name, strict, onDataNodes: 'joined' });
-    return keyed;
+    joined.keyed = new KeyedRule(keyedDeps, plan, { name, strict, onDataNodes: 'joined' });
+    return joined.keyed;
   }
 
   /**

@@ -80,9 +80,10 @@ export interface PlacementRole {
   readonly confirmAlone?: boolean;
   /**
    * Guarantees that a key never has two owners, even in a partition. This needs a registry, and keys are unavailable
-   * where it has no majority. A change needs two replicas, but only one if the data nodes keep one. It cannot be
-   * combined with `copies: 1` or `lease: false`. A role keeps its mode until all of its nodes request the other one, see
-   * `PlacedRole.isStrict`. Only records from before that change are merged.
+   * where it has no majority. A change needs two replicas, but only one if the data nodes keep one and
+   * `copies` is not set. It cannot be
+   * combined with `copies: 1` or `lease: false`. A role keeps its mode until all of its nodes request the other one,
+   * see `PlacedRole.isStrict`. Only records from before that change are merged.
    *
    * `'default'` is for a user who has made no choice. The role is then strict unless the node has `strict: false`, or
    * no second owner is possible: on loopback without a registry, and on the only voter while it is alone in the role.

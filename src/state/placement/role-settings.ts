@@ -27,8 +27,11 @@ export function chooseSettings(
   const isVolatile = disks === 'others';
   const needsTwoHosts = replicas !== undefined && stored && requested > 1 && (strict || !isVolatile);
   const { confirmAlone = !needsTwoHosts } = definition;
-  // A role that asks for strict mode itself is never left to the memory of one node.
-  const isOneReplicaEnough = !needsTwoHosts && (disks === 'own' || (!isVolatile && definition.strict === 'default'));
+  // A role that asks for strict mode itself is never left to the memory of one node, nor to one disk if it also asks
+  // for replicas.
+  const isDefault = definition.strict === 'default';
+  const isOneReplicaEnough =
+    !needsTwoHosts && !isVolatile && (isDefault || (disks === 'own' && definition.copies === undefined));
   return {
     // A role stays strict until all its nodes agree, even if the definition here has one copy.
     copies: strict && requested === 1 ? 2 : requested,

@@ -163,9 +163,10 @@ describe('keyed objects when nodes fail @slow', function () {
     for (const key of keys) assert.equal(await nodes.settle(nodes.get('b', key).add(0)), 11);
   });
 
-  it('start empty and partial without their owner and replica, and recover their state when one returns', async () => {
+  it('that are not strict start empty and partial without their owner and replica, and recover their state when one returns', async () => {
     const type = defineObject('partial', {
       ...counter.definition,
+      strict: false,
       reads: { both: ({ state, isPartial }) => [state, isPartial] },
     });
     const nodes = await new ObjectNodes(type).start('abc', { data: 'data' });
@@ -212,8 +213,8 @@ describe('keyed objects when nodes fail @slow', function () {
     });
   }
 
-  it('merge the changes of a node that left, ran alone, and rejoins with its data directory', async () => {
-    const options = { data: 'data' };
+  it('merge the changes of a node that left, ran alone, and rejoins, with strict: false', async () => {
+    const options = { data: 'data', strict: false };
     const nodes = await new ObjectNodes(counter).start('abc', options);
     const { cluster } = nodes;
     await nodes.settle(cluster.stop('c'));

@@ -4,10 +4,10 @@ import { counter, ObjectNodes, upTo } from './object-nodes.ts';
 import { placementOf } from '../../../src/state/placement/feature.ts';
 
 const names = ['a', 'b', 'c'];
-const plain = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`) } };
-const kept = { ...plain, copies: 3 } as const;
+const kept = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`) } };
+const plain = { ...kept, copies: 1, strict: false } as const;
 
-async function startAll(options: typeof plain) {
+async function startAll(options: typeof kept) {
   const nodes = new ObjectNodes(counter);
   await nodes.settle(Promise.all(names.map((name) => nodes.cluster.start(name, options))));
   for (const name of names) await nodes.settle(nodes.cluster.node(name).objects.define(counter));
@@ -15,7 +15,7 @@ async function startAll(options: typeof plain) {
   return nodes;
 }
 
-describe('objects and shared data with the option `copies`', function copies() {
+describe('objects and shared data on three voters', function copies() {
   this.timeout(120_000);
 
   it('are strict, unless a type can merge or opts out', async () => {
@@ -36,7 +36,7 @@ describe('objects and shared data with the option `copies`', function copies() {
     });
   });
 
-  it('are intact after the option was enabled node by node @slow', async () => {
+  it('are intact after they got replicas and became strict node by node @slow', async () => {
     const nodes = await startAll(plain);
     const { cluster } = nodes;
     const addAll = (): Promise<number[]> =>

@@ -8,7 +8,7 @@ describe('a node that stops with an unconfirmed change of a strict key @slow', (
 
   /** Returns how long the owner of a key takes to stop, after `remove` has dealt with the other node. */
   async function stopOwner(remove: (nodes: PlacedNodes, other: string) => Promise<unknown>) {
-    const nodes = new PlacedNodes(1, names, { strict: true, slots: 4 });
+    const nodes = new PlacedNodes(1, names, { strict: true, copies: 2, slots: 4 });
     const { cluster } = nodes;
     const options = { registry: new MemoryRegistry(cluster.simulator), data: '/data' };
     for (const name of names) await nodes.start(name, options);

@@ -14,9 +14,9 @@ import { type SlotClaim, volatileEpoch } from './strict-ledger.ts';
  * Writes the list of in-sync replicas if it has changed. Returns true if it needs no change. `onWritten` is called with
  * false if another node may have taken the slot.
  *
- * A failed follower is removed from the list, but the list never shrinks below the replicas that a change needs. When replication to a
- * follower has restarted, the list is written again even if the names are the same. That follower may have helped
- * another node take over meanwhile, and the compare-and-set would reveal that.
+ * A failed follower is removed from the list, but the list never shrinks below the replicas that a change needs.
+ * When replication to a follower has restarted, the list is written again even if the names are the same. That follower
+ * may have helped another node take over meanwhile, and the compare-and-set would reveal that.
  */
 export function updateReplicaList(
   context: RoleContext,
@@ -116,7 +116,8 @@ function propose(
 
 /**
  * Returns the followers to list, or `undefined` if the list should wait for one that is about to be in sync. The result
- * is empty if they are too few for a confirmation. A degraded (slow) follower is omitted if the healthy ones are enough.
+ * is empty if they are too few for a confirmation. A degraded (slow) follower is omitted if the healthy ones are
+ * enough.
  */
 function chooseFollowers(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
   const { replicaLeases, now, followersWanted, degradedFollower } = context;
