@@ -5,6 +5,7 @@
  */
 import { type Address, findAddress } from '../../base/address.ts';
 import { ClusterError } from '../../base/errors.ts';
+import { forkNext } from '../../base/random.ts';
 import { resolveMqttOptions } from './gateway/mqtt-options.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { type CreateComponent, GatewayOnNode, type NodeGateway } from '../devices/api/gateway.ts';
@@ -44,7 +45,7 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
     // Limit the rate of failed logins, so that passwords cannot be guessed.
     const rateLimitedLogin = checkLogin && { authenticate: limitGuesses(guessesOf(node), 'mqtt', checkLogin) };
     return new GatewayServer(
-      { connections, clock, random: random.fork('mqtt'), logger, metrics },
+      { connections, clock, random: forkNext(random, 'mqtt'), logger, metrics },
       { ...gatewayOptions, ...rateLimitedLogin, listen },
     );
   };

@@ -11,6 +11,7 @@ import { createBrokerDevices } from './devices/broker-devices.ts';
 import type { BrokerDevices } from './devices/device-view.ts';
 import { showBrokerListener } from './devices/shown-listeners.ts';
 import type { NetworkComponent } from '../devices/api/device.ts';
+import { forkNext } from '../../base/random.ts';
 import { healthOf } from '../../host/node-health.ts';
 import { replicationFactorOf } from '../../host/replication-factor.ts';
 import type { HostNode } from '../../host/host-node.ts';
@@ -78,7 +79,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     placement: await placementOf(node),
     links: parts.links(),
     clock,
-    random: random.fork('broker'),
+    // A broker that starts again on this node needs other ids, or the slots would take its commands for duplicates.
+    random: forkNext(random, 'broker'),
     logger,
     limits: settings.options,
     connectTimeoutMs: settings.options.connectTimeoutMs,

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import { findDeliveryViolations } from '../../testing/scenarios/broker/sessions-checker.ts';
 import { sessionsScenario } from '../../testing/scenarios/broker/sessions-scenario.ts';
 import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
@@ -74,7 +75,7 @@ describe('MQTT sessions in a cluster', function sessions() {
   });
 
   it('survive if all nodes stop at the same moment, which takes no longer than three seconds @slow', async () => {
-    const brokers = await startBrokers({}, { data: '/data' });
+    const brokers = await startBrokers({}, withReplication(nodes));
     const client = await connect(brokers, 'a', me);
     client.acknowledges = false;
     await publish(brokers, 'b', 't', ['kept']);

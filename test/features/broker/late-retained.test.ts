@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
+import { withReplication } from '../../../src/testing/sim-cluster.ts';
 import type { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
 import type { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { connect, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.ts';
 
 /** All nodes die when only node a has stored two retained messages of a client. The other two nodes start again. */
 async function restartWithoutOwner(): Promise<{ brokers: SimBrokers; client: SimMqttClient; topic: string }> {
-  const brokers = await startBrokers({}, { data: '/data' });
+  const brokers = await startBrokers({}, { ...withReplication(nodes), copies: 1 });
   const { cluster } = brokers;
   const topic = keyOf(brokers, 'c', 'state/');
   const client = await connect(brokers, 'a', { clientId: keyOf(brokers, 'a', 'client ', 'b') });

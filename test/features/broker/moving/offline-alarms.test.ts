@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
 import { brokerContract } from '../../../../src/features/broker/operations.ts';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.ts';
+import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { type SimClientOptions, SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { runRuleText } from '../../rules/cluster-rules.ts';
 import { DeviceSite } from '../devices/device-site.ts';
@@ -45,7 +46,7 @@ each: device
 alarm: { raise: 'value.state in ["offline", "silent"]'${more} }
 to: /alarm`;
   const startNodes = async (some: readonly string[]): Promise<void> => {
-    await brokers.start(some, '', { data: '/data' });
+    await brokers.start(some, '', withReplication(names.length < 3 ? ['a'] : names));
     for (const node of some.map((name) => cluster.node(name))) {
       node.bus.subscribe('/alarm', ({ value, source }) => {
         if (source === node.name && readField(value, 'change') === 'raised') raised.push(readField(value, 'key'));
