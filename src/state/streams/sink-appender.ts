@@ -4,7 +4,7 @@ import type { NodeStreamParts } from './stream-context.ts';
 import type { NewRecord } from './stream-host.ts';
 
 /**
- * Appends device reports and other durable events to streams. With replication, the durable publisher (`Sinks`) does
+ * Appends device reports and other durable events to streams. The durable publisher (`Sinks`) does
  * not rely on the bus: it delivers each such event to the streams that select its topic, and acknowledges it only when
  * they have stored it. It also appends to _backlogs_, the streams in which events wait for a stuck rule or bridge.
  *
