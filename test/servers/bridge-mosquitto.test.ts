@@ -227,17 +227,16 @@ describe('a bridge to mosquitto', function () {
         ssl,
         backup_server: { server, ssl: { ...ssl, server_name: 'cloud' } },
         backoff: '10ms',
-        ack: 'delivered',
-        // Version 4 has no refusal, so this ends the wait for the large message. After 30 s the broker would close the client instead.
-        ackTimeout: '12s',
       });
       await createMqttBroker(node, { listen: `127.0.0.1:${own}`, confirm: 'handled', slots: 4 }).start();
       const [here, there] = [await watch(own, 'a/+'), await watch(plain, 'site/#')];
-      await assert.rejects(here.client.publishAsync('a/too/large', Buffer.alloc(6000), { qos: 1 }));
+      await here.client.publishAsync('a/too/large', Buffer.alloc(6000), { qos: 1 });
       await here.client.publishAsync('a/b', 'up', { qos: 1 });
-      assert.equal((await node.bridges.info('up')).counters.delivered, 1);
       // With version 4, each further attempt at the large message breaks the connection, and the server then repeats what is unacknowledged.
       await untilEmpty(node, 'backup');
+      const { taken, delivered } = (await node.bridges.info('up')).counters;
+      const { next } = await (await node.streams.open('bridge.up.dead')).info();
+      assert.deepEqual([taken, delivered, next], [2, 1, 2], 'the large message is the only dead letter');
       await node.bridges.pause('up');
       await there.client.publishAsync('site/a/b', 'down', { qos: 1 });
       await node.bridges.resume('up');
