@@ -121,3 +121,14 @@ export const capabilitiesFor040: readonly string[] = [
 
 /** Added to a query for the alarms that a node owns. Without it, 0.4.0 does not limit the size of its response. */
 export const alarmQueryFor040 = { mayCut: true } as const;
+
+/** 0.4.0 does not name its voters in the handshake, so a voter is recognized only by its row in the registry's table. */
+export function mayBeSilentVoterOf040(peer: {
+  readonly hasData: boolean;
+  readonly configuredVoters: number | undefined;
+}): boolean {
+  return peer.hasData && peer.configuredVoters === undefined;
+}
+
+/** Time for that row to follow the link. A voter that has just started must first open its log. */
+export const voterRowDelayMsOf040 = 10_000;

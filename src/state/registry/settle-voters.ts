@@ -1,13 +1,14 @@
 /** The driver of `chooseVoters`: collects what it needs, waits for other nodes, and applies the choice. */
 import { ClusterError } from '../../base/errors.ts';
 import { bytesToText } from '../../base/text.ts';
-import { type Listen, waitUntil } from '../../base/time/waiting.ts';
+import { waitUntil } from '../../base/time/waiting.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { perNode } from '../../host/host-of.ts';
 import { dataDirectoryCapability, findConfiguredVoters } from '../../host/member-traits.ts';
 import { countNamedNodes } from '../../host/named-nodes.ts';
 import { healthOf } from '../../host/node-health.ts';
 import { joinTable, type ReplicationOption, setReplicas } from '../../host/replication-factor.ts';
+import { mayBeSilentVoterOf040, voterRowDelayMsOf040 } from '../../host/upgrade-from-0.4.ts';
 import { readMark } from './embedded/voter-disk.ts';
 import {
   chooseVoters,
@@ -15,6 +16,7 @@ import {
   isOwnVoter,
   type NodeSetup,
   type PeerSetup,
+  type VoterChoice,
   votersToReplicas,
 } from './machine/choose-voters.ts';
 import type { RegistryHostOptions } from './node-registry.ts';
@@ -34,15 +36,15 @@ export const ownVoterOf = perNode('own voter', () => ({ isOwnVoter: false }));
  * its options lack something, and has then stored nothing.
  */
 export async function settleVoters(host: Host): Promise<void> {
-  const { storage, environment, stopRequested } = host;
-  if (storage === undefined) return;
+  if (host.storage === undefined) return;
   let choice = chooseVoters(readSetup(host));
   if (choice.kind === 'wait') {
-    environment.logger.warn(`the start waits for other nodes: ${choice.reason}`);
-    const isSettled = (): boolean =>
-      stopRequested.cancelled || (choice = chooseVoters(readSetup(host))).kind !== 'wait';
-    await waitUntil(environment.clock, waitMsMax, isSettled, ...listSources(host), (end) => stopRequested.listen(end));
-    if (stopRequested.cancelled) throw new ClusterError('stopped', `node ${host.name} was stopped while it started`);
+    host.environment.logger.warn(`the start waits for other nodes: ${choice.reason}`);
+    choice = await waitForChoice(host, waitMsMax, ({ kind }) => kind !== 'wait');
+  }
+  if (choice.kind === 'refuse' && readPeers(host).some(mayBeSilentVoterOf040)) {
+    const later = await waitForChoice(host, voterRowDelayMsOf040, ({ kind }) => kind === 'use');
+    if (later.kind === 'use') choice = later;
   }
   if (choice.kind === 'wait' || choice.kind === 'refuse') throw new ClusterError('invalid-options', choice.reason);
   const setup = readSetup(host);
@@ -56,8 +58,20 @@ export async function settleVoters(host: Host): Promise<void> {
   if (setup.copies === undefined && replicas === 1) warnOfMoreVoters(host);
 }
 
-function listSources({ clusterParts: { links, registryTable } }: Host): readonly Listen[] {
-  return [(changed) => links.listen(changed), (changed) => registryTable.listen(changed)];
+/** Returns the first choice that `isFinal`, or else the last one within `waitMs`. */
+async function waitForChoice(
+  host: Host,
+  waitMs: number,
+  isFinal: (choice: VoterChoice) => boolean,
+): Promise<VoterChoice> {
+  const { environment, stopRequested, clusterParts } = host;
+  let choice = chooseVoters(readSetup(host));
+  const isSettled = (): boolean => stopRequested.cancelled || isFinal((choice = chooseVoters(readSetup(host))));
+  const sources = [clusterParts.links, clusterParts.registryTable, stopRequested];
+  const listens = sources.map((source) => (changed: () => void) => source.listen(changed));
+  await waitUntil(environment.clock, waitMs, isSettled, ...listens);
+  if (stopRequested.cancelled) throw new ClusterError('stopped', `node ${host.name} was stopped while it started`);
+  return choice;
 }
 
 function readSetup(host: Host): NodeSetup {
