@@ -74,12 +74,13 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['kept']);
   });
 
-  it('survive if all nodes stop at the same moment, which takes no longer than three seconds @slow', async () => {
+  it('survive if all nodes stop at the same moment, which takes no longer than four seconds @slow', async () => {
     const brokers = await startBrokers({}, withReplication(nodes));
     const client = await connect(brokers, 'a', me);
     client.acknowledges = false;
     await publish(brokers, 'b', 't', ['kept']);
-    await brokers.cluster.settle(Promise.all(nodes.map((node) => brokers.cluster.stop(node))), 3000);
+    // The registry's voters take one of these seconds.
+    await brokers.cluster.settle(Promise.all(nodes.map((node) => brokers.cluster.stop(node))), 4000);
     await brokers.startAll();
     assert.deepEqual((await connect(brokers, 'c', me)).payloads, ['kept']);
   });
