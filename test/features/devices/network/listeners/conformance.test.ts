@@ -21,7 +21,14 @@ describe('the transports of listeners', function suite() {
       { ...node.parts, logger: silentLogger },
       { ...defaultLimits, messageBytesMax: 500, paused: false, hasTopics: true, authenticate: undefined },
     );
-    return createComponent({ node, plan, context, connections: node.parts.deviceConnections, protocol: plan.protocol });
+    return createComponent({
+      node,
+      name: undefined,
+      plan,
+      context,
+      connections: node.parts.deviceConnections,
+      protocol: plan.protocol,
+    });
   };
 
   for (const scheme of Object.keys(speeches)) {
