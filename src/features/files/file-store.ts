@@ -130,7 +130,8 @@ export class FileStore {
     );
     const stream = this.#streamOf(upload.content);
     const create = async (): Promise<OpenUpload> => {
-      // Use two replicas (`copies`), unless the nodes are configured with a default number.
+      // Where data has one replica, a file gets a second one if there is a node for it. A lone node must suffice, so
+      // that stream is not strict. Only this upload writes to it.
       await stream.create(streams.parts.defaultReplicationFactor?.() === undefined ? { copies: 2, strict: false } : {});
       const { size: offset } = await stream.readEnd();
       await reserve.check(Math.max(0, (size ?? 0) - offset), stream);

@@ -67,7 +67,7 @@ export const filesService = {
   version: '1.0.0',
   absent: {
     code: 'unavailable',
-    text: 'no node can keep files: that needs a registry (--registry), and a node with a data directory (--data)',
+    text: 'no node can keep files: that needs a node with a data directory (--data)',
   },
 } as const;
 

@@ -73,7 +73,9 @@ describe('the disk reserve of the file store', () => {
 
   it('is respected by the replica that replaces a lost one, which is created when there is space @slow', async () => {
     sim = new SimCluster(1, three);
-    await sim.settle(Promise.all(three.map((name) => sim.start(name, { data: '/data', registry: { voters } }))));
+    await sim.settle(
+      Promise.all(three.map((name) => sim.start(name, { data: '/data', copies: 2, registry: { voters } }))),
+    );
     await sim.pass(3000);
     await sim.settle(sim.node('a').files.put('huge', huge));
     const hasFile = (name: string): boolean => sim.disk(name).names.usedBytes > huge.length;

@@ -12,7 +12,6 @@ import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts
 import { askPart, hashAll, hashOf, hashParts, inPieces, makeBytes, mebibyte } from './file-fixture.ts';
 
 const three = ['a', 'b', 'c'];
-const { copies: _copies, ...withoutReplication } = withReplication(three);
 const bytes = makeBytes(3 * mebibyte + 17);
 const sha256 = hashOf(bytes);
 const small = makeBytes(1000, 2);
@@ -28,7 +27,7 @@ async function startOne(options: NodeOptions = {}): Promise<void> {
   await sim.startAll({ data: '/data', registry: true, ...options });
 }
 
-async function startThree(options: NodeOptions = withoutReplication): Promise<void> {
+async function startThree(options: NodeOptions = withReplication(three)): Promise<void> {
   sim = new SimCluster(1, three);
   await sim.settle(Promise.all(three.map((name) => sim.start(name, options))));
   await sim.pass(3000);
@@ -79,8 +78,9 @@ describe('the file store', () => {
     await assert.rejects(put('a', inPieces('text' as never)));
     await assert.rejects(put('a', small, { resume: true }), /sha256/);
     assert.deepEqual(await findLeft(), []);
-    await startOne({ registry: false });
-    await assert.rejects(put('a', small), { code: 'unavailable', message: /--registry/ });
+    sim = new SimCluster(1, ['a']);
+    await sim.startAll();
+    await assert.rejects(put('a', small), { code: 'unavailable', message: /--data/ });
   });
 
   it('keeps the old file and nothing else after a wrong checksum or size, an abort, or a failing source', async () => {
@@ -104,7 +104,7 @@ describe('the file store', () => {
 
   for (const [kind, start] of [
     ['one node', startOne],
-    ['three nodes with copies', () => startThree(withReplication(three))],
+    ['three nodes', startThree],
   ] as const) {
     it(`reports a full disk, and frees the space again, with ${kind} @slow`, async () => {
       await start();
@@ -133,7 +133,7 @@ describe('the file store', () => {
     assert.notDeepEqual(await findLeft(), []);
     await sim.pass(80_000);
     assert.deepEqual(await findLeft(), []);
-    await sim.settle(sim.start('a', withoutReplication));
+    await sim.settle(sim.start('a', withReplication(three)));
     await sim.pass(60_000);
     assert.deepEqual(await findLeft(), []);
   });
@@ -174,11 +174,11 @@ describe('the file store', () => {
   });
 
   for (const [kind, options] of [
-    ['without', withoutReplication],
-    ['with', withReplication(three)],
+    ['copies: 1', { ...withReplication(three), copies: 1 }],
+    ['three replicas', withReplication(three)],
   ] as const) {
     for (const step of ['upload', 'download']) {
-      it(`survives the loss of the node that stores the content during the ${step}, ${kind} replication @slow`, async () => {
+      it(`survives the loss of the node that stores the content during the ${step}, with ${kind} @slow`, async () => {
         sim = new SimCluster(2, [...three, 'client']);
         await sim.settle(Promise.all([...three.map((name) => sim.start(name, options)), sim.start('client')]));
         await sim.pass(3000);
@@ -271,7 +271,7 @@ describe('the file store', () => {
   });
 
   it('enforces its quota, even if several nodes upload concurrently @slow', async () => {
-    await startThree({ ...withoutReplication, files: { bytesMax: 2500, countMax: 3 } });
+    await startThree({ ...withReplication(three), files: { bytesMax: 2500, countMax: 3 } });
     const results = await sim.settle(Promise.allSettled(three.map((name) => at(name).put(name, inPieces(small)))));
     const refused = results.flatMap((one) => (one.status === 'rejected' ? String(one.reason) : []));
     assert.equal(refused.length, 1);

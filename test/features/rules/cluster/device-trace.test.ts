@@ -34,6 +34,7 @@ describe('the trace of a message of an MQTT device', () => {
       const rules = createNode({
         name: 'rules',
         data,
+        registry: true,
         port: 0,
         seeds: [gateway.address],
         joinTimeoutMs: 20_000,
