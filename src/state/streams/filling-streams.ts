@@ -7,6 +7,8 @@ import { partitionOf } from './replication-settings.ts';
 
 /** The used fraction of a limit from which a stream is reported. */
 const warnFraction = 0.5;
+/** Matches the name of a rule's dead-letter stream, and captures the rule. */
+const deadLettersOfRule = /^rule\.(.+)\.dead$/;
 
 /**
  * Returns a warning for each stream of this leader that will hold devices back when it is full. Bridges and histories
@@ -15,17 +17,23 @@ const warnFraction = 0.5;
 export function findFillingStreams(local: LocalStreams): readonly Concern[] {
   return local.names().flatMap((name): readonly Concern[] => {
     const hosted = /^(?:bridge|history)\./.test(name) ? undefined : local.findHosted(name);
-    const fill = hosted === undefined ? 0 : fillOf(hosted);
+    const rule = deadLettersOfRule.exec(toOwnName(name))?.[1];
+    const fill = hosted === undefined ? 0 : fillOf(hosted, rule !== undefined);
     if (hosted === undefined || fill < warnFraction) return [];
     const tenant = findTenant(name);
-    const message = `It is at ${Math.min(100, Math.floor(fill * 100))} % of its limit. When it is full, reports on its topics are not acknowledged.`;
-    const remedy = describeRemedy(name, hosted);
+    const effect =
+      rule === undefined ? 'reports on its topics are not acknowledged' : 'failed actions hold up their rule';
+    const message = `It is at ${Math.min(100, Math.floor(fill * 100))} % of its limit. When it is full, ${effect}.`;
+    const remedy =
+      rule === undefined
+        ? describeRemedy(name, hosted)
+        : `Correct the rule or its server, and run scalebus rule replay ${rule}. To discard the dead letters: scalebus stream remove ${toOwnName(name)}`;
     return [{ kind: 'at-risk', subject: `the size of stream ${name}`, message, remedy, ...(tenant && { tenant }) }];
   });
 }
 
-function fillOf({ leader: { definition, log } }: HostedStream): number {
-  if (definition.whenFull !== 'refuse' || (definition.topics ?? []).length === 0) return 0;
+function fillOf({ leader: { definition, log } }: HostedStream, hasDeadLetters: boolean): number {
+  if (definition.whenFull !== 'refuse' || ((definition.topics ?? []).length === 0 && !hasDeadLetters)) return 0;
   const { bytes = Infinity, events = Infinity } = retentionOf(definition);
   return Math.max((log.end - log.first) / events, bytes === Infinity ? 0 : log.bytesFrom(log.first) / bytes);
 }

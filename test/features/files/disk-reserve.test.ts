@@ -72,9 +72,10 @@ describe('the disk reserve of the file store', () => {
   });
 
   it('is respected by the replica that replaces a lost one, which is created when there is space @slow', async () => {
+    // With `copies: 1`, a file has two replicas, so the third node is spare.
     sim = new SimCluster(1, three);
     await sim.settle(
-      Promise.all(three.map((name) => sim.start(name, { data: '/data', copies: 2, registry: { voters } }))),
+      Promise.all(three.map((name) => sim.start(name, { data: '/data', copies: 1, registry: { voters } }))),
     );
     await sim.pass(3000);
     await sim.settle(sim.node('a').files.put('huge', huge));

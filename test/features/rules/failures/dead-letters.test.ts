@@ -110,6 +110,7 @@ describe('the dead letters of a rule', () => {
     site.respond = () => 400;
     for (const value of [1, 2]) await site.send('x', value, 60_000);
     assert.deepEqual([(await site.letters()).length, (await site.counters())['pending']], [1, 1]);
+    assert.ok(site.warnings().includes('the size of stream rule.r.dead'));
     await site.plant.settle(site.node.streams.remove('rule.r.dead'));
     await site.plant.pass(5000);
     site.respond = () => 200;
