@@ -148,7 +148,7 @@ function openRole(
   definition: PlacementRole & { readonly slots: number },
 ): DirectoryRole {
   const strict = replicationFactorOf(node) !== undefined;
-  return new DirectoryRole(node, placement, { ...definition, strict, delaysStartup: false });
+  return new DirectoryRole(node, placement, { ...definition, strict, onDataNodes: 'joined', delaysStartup: false });
 }
 
 /**

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { defineService } from '../../../../src/cluster/rpc/contract.ts';
+import { holderServiceName } from '../../../../src/features/devices/directory/idle-records.ts';
 import { mock } from 'node:test';
 import { sleep } from '../../../../src/base/time/waiting.ts';
 import { loadDevices } from '../../../../src/features/devices/api/directory.ts';
@@ -250,8 +252,11 @@ describe('the writes of device records in a cluster with replication @slow', fun
     assert.equal(takeWrites().records, 0);
   });
 
-  it('follow the reports while a node does not support checkpoints', async () => {
-    await start([...names, 'd'], (name) => (name === 'd' ? { copies: undefined } : {}));
+  it('follow the reports while a node does not read from backups', async () => {
+    await start([...names, 'd']);
+    // Like the directory of a 0.4.0 node without `copies`, this instance lacks the tag for that.
+    cluster.node('d').rpc.register(defineService(holderServiceName, { version: '0.4.0', methods: {} }), {});
+    await cluster.pass(2000);
     await connect();
     takeWrites();
     await report({ level: 1 });

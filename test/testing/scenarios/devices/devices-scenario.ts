@@ -174,7 +174,7 @@ class DevicesRun {
       wasConnected,
       wasCalm: this.#isFaultFree,
       wasSplit: this.#wasPartitioned,
-      isStrict: this.#options.copies !== undefined,
+      isStrict: this.#options.data !== undefined,
     });
   }
 
