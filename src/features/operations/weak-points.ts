@@ -65,7 +65,7 @@ export interface StorageLayout {
  * The remedy for the stream in which a bridge queues its messages. It names the value 3, because an existing queue
  * keeps its single replica if `copies: 1` is merely removed from the bridge.
  */
-const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: one`';
+const queueRemedy = 'in its bridge, give `queue: { copies: 3 }`';
 
 /**
  * Finds the single points of failure. Nodes that see the same problem use the same words, so that duplicates can be

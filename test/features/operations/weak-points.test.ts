@@ -79,11 +79,11 @@ describe('the single points of failure', () => {
       await cluster.pass(5000);
       return weakPointsToLines(await cluster.settle(resources.status())).join();
     };
-    const named = /stream bridge\.up.*one replica.*`queue: \{ copies: 3 \}` and `whenSplit: one`/;
+    const named = /stream bridge\.up.*one replica.*`queue: \{ copies: 3 \}`/;
     assert.equal(await apply(''), '');
     assert.match(await apply('queue: { copies: 1 }'), named);
     assert.match(await apply(''), named);
-    assert.equal(await apply('queue: { copies: 3 }\nwhenSplit: one'), '');
+    assert.equal(await apply('queue: { copies: 3 }'), '');
   });
 
   it('include a stream from before the cluster had replicas, until its first follower is in sync @slow', async () => {
