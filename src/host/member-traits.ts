@@ -3,7 +3,6 @@
  */
 import { type Links, traitPrefix } from '../cluster/link/api.ts';
 import type { ClusterParts } from './cluster-parts.ts';
-import { durableTraitFor040 } from './upgrade-from-0.4.ts';
 
 /** Announced by a node with a data directory. Its services would reveal this too, but only later in its start. */
 export const dataDirectoryCapability: string = `${traitPrefix}data-folder`;
@@ -12,10 +11,7 @@ const votersTrait = `${traitPrefix}voters:`;
 
 /** The traits of a node with this many voters in its options. */
 export function listSetupTraits(hasData: boolean, configuredVoters: number): readonly string[] {
-  return [
-    ...(hasData ? [dataDirectoryCapability, `${traitPrefix}${durableTraitFor040}`] : []),
-    `${votersTrait}${configuredVoters}`,
-  ];
+  return [...(hasData ? [dataDirectoryCapability] : []), `${votersTrait}${configuredVoters}`];
 }
 
 /** The number of voters in the options of a peer. It is known before the voters have formed their registry. */

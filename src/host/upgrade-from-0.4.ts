@@ -99,7 +99,7 @@ export function deviceChangeFrom040<Change extends { readonly secrets?: Readonly
 }
 
 /** A trait of nodes with a data directory. A node of 0.4.0 without `copies` then lists its rules and bridges as sinks. */
-export const durableTraitFor040 = 'copies';
+export const durableTraitFor040 = 'has:copies';
 
 /** Capabilities in the hello of a member. */
 export const capabilitiesFor040: readonly string[] = [

@@ -206,8 +206,9 @@ export class SimCluster {
     if (options.registry !== undefined) this.#defaultVoters.set(cluster, []);
     if (!hasDataOption(options)) return {};
     // Another store, such as a `MemoryRegistry`, has no voters from which the replicas could follow.
-    if ((readField(options.registry, 'connect') ?? readField(options.registry, 'backend')) !== undefined)
+    if ((readField(options.registry, 'connect') ?? readField(options.registry, 'backend')) !== undefined) {
       return { copies: 1 };
+    }
     const addresses = candidates.map((host) => addressToText({ host, port: simPort }));
     const voters = this.#defaultVoters.getOrInsert(cluster, addresses);
     return voters.length === 0 ? {} : { registry: { voters } };

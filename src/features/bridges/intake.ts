@@ -104,7 +104,7 @@ export class Intake {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
     });
     // Wait until the other nodes know the sink.
-    await this.#sinkRegistration?.known();
+    await this.#sinkRegistration.known();
   }
 
   /** Unregisters the bridge as a sink on this node, so that the acknowledgements of reports no longer wait for it. */
@@ -254,16 +254,18 @@ export class Intake {
       if (isReport) return stored;
       return mayBeRetried ? this.#acknowledgeDurable(id, stored) : this.#acknowledge(id, stored);
     } catch (error) {
-      const clusterError = ClusterError.from(error, 'invalid-value');
-      const isRetried = keptId !== undefined && clusterError.code === 'overloaded';
-      if (!isRetried) this.#recordMissed(1, `${topic}: ${errorText(error)}`);
-      // `handler-failed` means that the forward's condition has thrown. The caller would retry that code, and the
-      // condition would throw again each time, so report a code that is not retried.
-      const isFinal = keptId !== undefined && clusterError.code === 'handler-failed';
-      return Promise.reject(
-        isFinal ? new ClusterError('invalid-value', withoutCode(clusterError.message)) : clusterError,
-      );
+      return Promise.reject(this.#onEnqueueError(error, topic, keptId !== undefined));
     }
+  }
+
+  /** Counts a message that nobody will send again, and returns the error for its sender. */
+  #onEnqueueError(error: unknown, topic: string, mayBeRetried: boolean): ClusterError {
+    const clusterError = ClusterError.from(error, 'invalid-value');
+    if (!mayBeRetried || clusterError.code !== 'overloaded') this.#recordMissed(1, `${topic}: ${errorText(error)}`);
+    // `handler-failed` means that the forward's condition has thrown. The caller would retry that code, and the
+    // condition would throw again each time, so report a code that is not retried.
+    const isFinal = mayBeRetried && clusterError.code === 'handler-failed';
+    return isFinal ? new ClusterError('invalid-value', withoutCode(clusterError.message)) : clusterError;
   }
 
   /** True if the forward's condition or echo detection rejects the event, which is then counted. */

@@ -148,7 +148,7 @@ export class IncomingMessages implements ResendState {
   }
 
   onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
-    const { context, session, terms, client } = this.#deps;
+    const { context, session, client } = this.#deps;
     const { qos, packetId } = packet;
     if (qos > 0) this.#timing = context.acknowledgementLatency?.begin(context.clock);
     const topic = this.#findTopic(packet);
@@ -160,7 +160,7 @@ export class IncomingMessages implements ResendState {
     // A resent QoS 2 message is acknowledged again, but not published again.
     if (qos === 2 && session.hasIncoming(packetId)) return this.#respond(qos, packetId, 0);
     if (qos > 0 && this.mustResend) return this.#respond(qos, packetId, codes.busy);
-    if (qos > 0 && terms.level === 5 && this.#openQos2Count >= context.limits.inFlightMax) {
+    if (this.#exceedsReceiveMaximum(qos)) {
       return client.violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
     }
     if (qos === 2 && !this.#openQos2(packetId)) return 'stop';
@@ -168,6 +168,11 @@ export class IncomingMessages implements ResendState {
     return error === undefined
       ? this.#authorizeAndAccept(packet, topic)
       : this.#refuse(packet, codes.topicInvalid, topic);
+  }
+
+  #exceedsReceiveMaximum(qos: number): boolean {
+    const { terms, context } = this.#deps;
+    return qos > 0 && terms.level === 5 && this.#openQos2Count >= context.limits.inFlightMax;
   }
 
   #countMessage(bytes: number): void {
@@ -516,6 +521,11 @@ export class IncomingMessages implements ResendState {
       if (ack.isPlain) this.#deps.device?.onPlainMessage(ack, code);
       if (code >= 0x80) this.#report(ack, code);
     }
+    this.#sendDueAcks();
+    this.#deps.client.proceed();
+  }
+
+  #sendDueAcks(): void {
     const pending = this.#pendingAcks ?? [];
     for (let first = pending[0]; first?.code !== undefined; first = pending[0]) {
       pending.shift();
@@ -523,7 +533,6 @@ export class IncomingMessages implements ResendState {
     }
     // Drop the empty array. If it lived until the next message, it would be promoted to the old generation.
     if (pending.length === 0) this.#pendingAcks = undefined;
-    this.#deps.client.proceed();
   }
 
   #respond(qos: Qos, packetId: number, code: number): 'more' | 'wait' {

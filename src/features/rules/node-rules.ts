@@ -116,8 +116,9 @@ async function setPaused(node: HostNode, request: { name: string; paused: boolea
   checkRunning(node);
   const { pauseAll } = await import('./cluster/rule-service.ts');
   const { missing } = await pauseAll(toBuiltInNode(node), request);
-  if (missing.length > 0)
+  if (missing.length > 0) {
     throw new ClusterError('unavailable', `${missing.join(', ')} did not respond; repeat the call`);
+  }
 }
 
 /**

@@ -7,6 +7,7 @@ import { ClusterError } from '../../base/errors.ts';
 import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.ts';
 import { listSetupTraits } from '../../host/member-traits.ts';
 import { hasDataOption } from '../../host/replication-factor.ts';
+import { durableTraitFor040 } from '../../host/upgrade-from-0.4.ts';
 import { countVoters, type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.ts';
 import type { coreFields } from './core-fields.ts';
 import { type OptionSources, resolveCoreOptions, type ResolvedCoreOptions } from './core-options.ts';
@@ -39,11 +40,12 @@ export function resolveNodeOptions(options: NodeOptions, sources: OptionSources)
   checkStorageOptions(validated);
   const core = resolveCoreOptions(validated, sources);
   const registry = resolveRegistry(validated.registry);
+  const hasData = hasDataOption(validated);
   return {
     ...core,
     edge: validated.edge && resolveEdge(validated.edge, core.name, sources),
     registry,
-    traits: listSetupTraits(hasDataOption(validated), countVoters(registry)),
+    traits: [...listSetupTraits(hasData, countVoters(registry)), ...(hasData ? [durableTraitFor040] : [])],
     ...(validated.engine === 'rsocket-js' && { loadEngine }),
   };
 }

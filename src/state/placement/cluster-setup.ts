@@ -104,9 +104,9 @@ export class ClusterSetup {
     for (const { peer } of this.#deps.links.links()) {
       if (peer.role !== 'peer' || !peer.capabilities.has(dataDirectoryCapability)) continue;
       this.#hasSeenAnyDisk = true;
-      if (isPeerOf040(peer.capabilities))
+      if (isPeerOf040(peer.capabilities)) {
         of040.set(peer.name, peer.capabilities.has(`${traitPrefix}${durableTraitFor040}`));
-      else this.#hasDataNodes = true;
+      } else this.#hasDataNodes = true;
     }
     this.#dataNodesOf040 = of040;
     return describe() !== before;

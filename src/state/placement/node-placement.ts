@@ -449,7 +449,11 @@ export class NodePlacement implements Placement {
     const value = change.kind === 'set' ? change.value : undefined;
     this.#recruited?.rowChanged(change.key, value);
     if (this.#recruited?.isCheckDue === true) this.#ticker.wake();
-    const key = readRoleKey(change.key);
+    this.#roleRowChanged(node, change.key, value);
+  }
+
+  #roleRowChanged(node: TableChange['node'], rowKey: string, value: Uint8Array | undefined): void {
+    const key = readRoleKey(rowKey);
     const view = key === undefined ? undefined : this.#views.get(key.role);
     if (key === undefined || view === undefined) return;
     this.#ticker.wake();

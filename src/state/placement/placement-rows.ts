@@ -163,8 +163,8 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const flags = reader.u8();
   const standing = standings[reader.u8()] ?? 'unknown';
   if (!reader.ok || version !== rowVersion || phase === undefined || !isValidSlotCount(row.slots)) return undefined;
-  let stance: RoleStance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing };
-  for (const [name, flag] of optionalFlags) if ((flags & flag) !== 0) stance = { ...stance, [name]: true };
+  const stance: RoleStance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing };
+  for (const [name, flag] of optionalFlags) if ((flags & flag) !== 0) Object.assign(stance, { [name]: true });
   return { ...row, phase: (flags & settledRoleFlagOf040) === 0 ? phase : 'settled', strict, isFailing, stance };
 }
 

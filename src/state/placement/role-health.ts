@@ -83,16 +83,23 @@ export class RoleHealth {
     const { settings, now, outsidersAhead } = context;
     const { slots, nodes } = this.findWaiting(context);
     this.#hasUnavailableSlots = slots > 0;
-    const isShort = context.otherReplicaNodes < (settings.disksMin ?? 1);
-    this.#aloneSince = isShort ? (this.#aloneSince ?? now) : undefined;
     this.#registryMissingSince = missesRegistry ? (this.#registryMissingSince ?? now) : undefined;
-    const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
+    const isAlone = this.#measureAloneMs(context) > aloneMs;
     this.#setSingleDiskWarning(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
     // Forget the outsiders with newer changes once no slot is waiting, or once they have joined the role.
     for (const node of outsidersAhead) if (slots === 0 || context.peers.has(node)) outsidersAhead.delete(node);
     if (slots > 0) this.#raiseWaiting(context, { slots, nodes });
     else if (now - (this.#registryMissingSince ?? now) > aloneMs) this.#raiseMissingRegistry(context);
-    else if (isAlone && !settings.confirmAlone) {
+    else this.#setAloneWarning(isAlone, settings);
+  }
+
+  #measureAloneMs({ otherReplicaNodes, settings, now }: RoleContext): number {
+    this.#aloneSince = otherReplicaNodes < (settings.disksMin ?? 1) ? (this.#aloneSince ?? now) : undefined;
+    return now - (this.#aloneSince ?? now);
+  }
+
+  #setAloneWarning(isAlone: boolean, settings: RoleContext['settings']): void {
+    if (isAlone && !settings.confirmAlone) {
       this.#raiseStopped(
         `Changes wait, because no ${settings.disksMin === 1 ? 'node with a data directory' : 'second node'} can keep a replica.`,
         'Start the nodes with data directories, or else another node that runs the same. Only keys that you have defined yourself can do without one, with `copies: 1`.',

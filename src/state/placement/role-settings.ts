@@ -27,17 +27,21 @@ export function chooseSettings(
   const isVolatile = disks === 'others';
   const needsTwoHosts = replicas !== undefined && stored && requested > 1 && (strict || !isVolatile);
   const { confirmAlone = !needsTwoHosts } = definition;
-  // A role that asks for strict mode itself is never left to the memory of one node, nor to one disk if it also asks
-  // for replicas.
-  const isDefault = definition.strict === 'default';
-  const isOneReplicaEnough =
-    !needsTwoHosts && !isVolatile && (isDefault || (disks === 'own' && definition.copies === undefined));
+  if (!strict) return { copies: requested, lease, confirmAlone, needsTwoHosts };
   return {
     // A role stays strict until all its nodes agree, even if the definition here has one copy.
-    copies: strict && requested === 1 ? 2 : requested,
-    lease: lease && !strict,
-    confirmAlone: confirmAlone && (!strict || isOneReplicaEnough),
+    copies: requested === 1 ? 2 : requested,
+    lease: false,
+    confirmAlone: confirmAlone && !needsTwoHosts && isOneReplicaEnough(definition, disks),
     needsTwoHosts,
-    ...(strict && isVolatile && { disksMin: needsTwoHosts ? 2 : 1 }),
+    ...(isVolatile && { disksMin: 1 + Number(needsTwoHosts) }),
   };
+}
+
+/**
+ * A role that asks for strict mode itself is never left to the memory of one node, nor to one disk if it also asks for
+ * replicas.
+ */
+function isOneReplicaEnough({ strict, copies }: PlacementRole, disks: RoleDisks['disks']): boolean {
+  return disks !== 'others' && (strict === 'default' || (disks === 'own' && copies === undefined));
 }

@@ -52,8 +52,9 @@ function rememberNode(host: Host): void {
   const { storage, options, name, environment } = host;
   const { address } = host.clusterParts;
   if (storage === undefined) return;
-  if (readMark(storage.state).voters !== 1 && countVoters(options.registry) !== 1 && !ownVoterOf(host).isOwnVoter)
+  if (readMark(storage.state).voters !== 1 && countVoters(options.registry) !== 1 && !ownVoterOf(host).isOwnVoter) {
     return;
+  }
   const table = storage.state.table('registry');
   const [stored, text] = [table.get(soleVoterKey), `${address} ${name}`];
   try {

@@ -327,7 +327,7 @@ export class Backlogs {
     if (sinkId === id) return this.#deps.deliver(id, events);
     return this.#deps.deliver(
       sinkId,
-      events.map((event) => ({ ...event, id: overflowMark + event.id })),
+      Array.from(events, (event) => ({ ...event, id: overflowMark + event.id })),
     );
   }
 

@@ -382,20 +382,25 @@ export class OwnSinks {
    * `unclaimedMaxMs`.
    */
   #isObsolete(path: string, entry: SinkEntry): boolean {
-    const { clock, self, logger, list } = this.#deps;
+    const { clock, logger, list } = this.#deps;
     const sink = sinkId(entry);
     if (entry.isAwaited === true && (!list.has(awaitedRoot) || this.#isRunningAgain(sink))) return true;
     if (!this.#removals.has(sink) && clock.now() - (this.#unclaimedSinceMs.get(path) ?? Infinity) >= unclaimedMaxMs) {
       logger.warn('this node has not started a bridge or rule again, so reports wait for it no more', { taker: sink });
       this.#removals.set(sink, { isEverywhere: false, dueMs: 0 });
     }
-    const removal = this.#removals.get(sink);
-    // Whether a pending removal covers this entry. An awaited entry is deleted only by a deliberate removal. Any other
-    // is deleted if it is this node's, or if the removal is for all nodes.
-    const isTargeted =
-      entry.isAwaited === true ? removal?.isDeliberate === true : removal?.isEverywhere === true || entry.node === self;
-    const isRemovalDue = isTargeted && removal !== undefined && removal.dueMs <= clock.now();
-    return isRemovalDue || this.lostNodes.has(entry.node ?? '') || this.#isSuperseded(entry);
+    return this.#isRemovalDue(entry) || this.lostNodes.has(entry.node ?? '') || this.#isSuperseded(entry);
+  }
+
+  /**
+   * Whether a pending removal covers this entry. An awaited entry is deleted only by a deliberate removal. Any other is
+   * deleted if it is this node's, or if the removal is for all nodes.
+   */
+  #isRemovalDue(entry: SinkEntry): boolean {
+    const { clock, self } = this.#deps;
+    const removal = this.#removals.get(sinkId(entry));
+    if (removal === undefined || removal.dueMs > clock.now()) return false;
+    return entry.isAwaited === true ? removal.isDeliberate === true : removal.isEverywhere || entry.node === self;
   }
 
   /**

@@ -74,9 +74,8 @@ export function describeBacklog(
       ? 'It is full, so new reports are not acknowledged.'
       : `New reports are acknowledged until it is full, and it is at ${Math.floor(fill * 100)} %.`;
   const resume = `scalebus rule resume ${toOwnName(name)}`;
-  const nodes = diagnosis?.nodes?.join(', ') ?? '';
   let advice = `Repair what ${sink} waits for.`;
-  if (!isRunning) advice = `Start a node that runs ${sink}${nodes === '' ? '' : ` (${nodes})`}.`;
+  if (!isRunning) advice = adviseStart(sink, diagnosis);
   else if (cause === undefined) advice = 'Wait for it.';
   else if (cause === pausedMessage) advice = `Run ${resume}.`;
   else if (sink !== id) advice = `Make room for more keys in ${sink}.`;
@@ -89,6 +88,11 @@ export function describeBacklog(
     message: `${effect} Those that it has wait in the stream ${stream}: ${cause ?? 'it is catching up'}`,
     remedy: `${advice} It then gets them in their order. To give them up: ${discard}`,
   };
+}
+
+function adviseStart(sink: string, diagnosis: StuckDiagnosis | undefined): string {
+  const nodes = diagnosis?.nodes?.join(', ') ?? '';
+  return `Start a node that runs ${sink}${nodes === '' ? '' : ` (${nodes})`}.`;
 }
 
 /** Returns the remedy for a sink whose nodes are offline. */

@@ -44,7 +44,8 @@ function describeRemedy(name: string, hosted: HostedStream): string {
   const consumers = definition.retention?.untilAcknowledged === true ? hosted.sampleConsumerMetrics() : [];
   const positionOf = (consumer: string): number => hosted.findPosition(consumer) ?? 0;
   const [slowest] = consumers.map(({ labels }) => labels.consumer).toSorted((a, b) => positionOf(a) - positionOf(b));
-  if (slowest === undefined)
+  if (slowest === undefined) {
     return `Raise its retention. To give it up with its records: scalebus stream remove ${stream}`;
+  }
   return `Repair its consumer ${slowest}, or raise its retention. To give up what that has not read: scalebus consumer reset ${stream} ${slowest} --from new`;
 }

@@ -25,8 +25,9 @@ describe('a bridge with many blocked messages among delivered ones', () => {
     };
     const end: BridgeEnd = { configure: () => ({ connect }) };
     const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
-    for (const node of await cluster.startAll({ data: 'data', registry, copies: 2 }))
+    for (const node of await cluster.startAll({ data: 'data', registry, copies: 2 })) {
       node.bridges.defineEnd('own', end);
+    }
     await cluster.pass(2000);
     await lab.apply({ server: 'own://t0', backup_server: [] });
     await cluster.pass(6000);

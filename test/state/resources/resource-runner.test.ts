@@ -236,7 +236,7 @@ describe('resources on their nodes', function () {
     await restartClientAlone();
     await plant.add('b', voter);
     await plant.pass(60_000);
-    assert.deepEqual(errors, []);
+    assert.deepEqual([...errors], []);
     await restartClientAlone();
     await plant.pass(60_000);
     assert.deepEqual(

@@ -154,7 +154,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
 
     function warnings(): string {
       const all = names.flatMap((name) => healthOf(cluster.node(name)).listRaisedWarnings());
-      return all.map(({ subject, message, remedy }) => `${subject}: ${message} ${remedy}`).join('\n');
+      return all.map((one) => `${one.subject}: ${one.message} ${one.remedy}`).join('\n');
     }
 
     async function endOfWarnings(): Promise<void> {

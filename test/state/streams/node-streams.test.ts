@@ -39,7 +39,8 @@ function createUnlistedSinks(bus: BusApi): LocalStreamsParts['sinks'] {
   const done = (): Promise<void> => Promise.resolve();
   return {
     claim: () => ({ known: done, withdraw: done, release: () => undefined, handOver: () => undefined }),
-    keepOutput: (topic, value, { id: _, ...options }) => {
+    keepOutput: (topic, value, output) => {
+      const { id: _id, ...options } = output;
       bus.publish(topic, value, options);
       return { reached: 1, outcome: Promise.resolve({ kind: 'kept', reached: 1, missing: 0 }) };
     },

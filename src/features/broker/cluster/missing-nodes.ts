@@ -121,14 +121,18 @@ export class MissingNodes {
     const possibleHolders = role.isPartial(slot) ? [...this.#leftAt.keys(), ...this.#joinedAt.keys()] : [];
     const nodes = [...new Set([...absentSinceStart, ...possibleHolders])];
     this.#beganEmpty ??= nodes.length === 0 && this.#joinedAt.size === 0 && isEmpty(role);
-    // A node that starts without records cannot know whether the seed nodes that it has not met have some.
-    if (this.#beganEmpty && uptimeMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unknownSeeds);
+    if (this.#maySeedsHaveRecords(uptimeMs)) nodes.push(unknownSeeds);
     if (nodes.length === 0) return undefined;
     // Clients wait only after a start of this node, for at most `restoreWait`. They do not wait after an ordinary
     // failover.
     const { restoreWaitMs = absentSinceStart.length > 0 ? gapMsMax : seedsWaitMs } = limits;
     const waitMs = absentSinceStart.length === 0 && !nodes.includes(unknownSeeds) ? 0 : restoreWaitMs - uptimeMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
+  }
+
+  /** A node that starts without records cannot know whether the seed nodes that it has not met have some. */
+  #maySeedsHaveRecords(uptimeMs: number): boolean {
+    return this.#beganEmpty === true && uptimeMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds();
   }
 
   /** Updates `isBufferFull` and the warnings, given the slots of this node that have open gaps. */

@@ -22,7 +22,7 @@ export class DirectoryRole {
   readonly #host: FeatureHost;
   readonly #placement: Placement;
   #joined: PlacedRole | undefined;
-  #unlisten: Unlisten | undefined;
+  readonly #unlisten: Unlisten | undefined;
 
   constructor(host: FeatureHost, placement: Placement, definition: PlacementRole & { readonly slots: number }) {
     const data = clusterDataOf(host);

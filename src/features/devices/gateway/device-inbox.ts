@@ -321,15 +321,7 @@ export class DeviceInbox {
   }
 
   #onDecoded(decoded: Decoded, message: TransportMessage): Outcome {
-    if ('fault' in decoded) {
-      this.#logUnreadable(decoded);
-      // `topic-invalid` is no error on a broker, which then handles the message as an ordinary MQTT message.
-      const isOtherTopic =
-        decoded.fault === 'topic-invalid' && (this.#deps.isBroker || this.#client.hasOtherTopics === true);
-      if (isOtherTopic) return decoded.fault;
-      const isOrdinary = decoded.sender !== undefined && this.#mayBeOrdinaryTopic(decoded.sender);
-      return this.#refuse(message, isOrdinary ? 'topic-invalid' : decoded.fault, decoded.why);
-    }
+    if ('fault' in decoded) return this.#onUnreadable(decoded, message);
     const isSingleItem = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
     if (!isSingleItem) (this.#compound ??= new WeakSet()).add(message);
     const waitCountBefore = this.#waitCount;
@@ -346,6 +338,16 @@ export class DeviceInbox {
     return typeof outcome === 'string' || this.#waiting.tail !== undefined || message.response !== undefined
       ? outcome
       : this.#blockUntilPublished(message, outcome);
+  }
+
+  #onUnreadable(decoded: Extract<Decoded, { fault: unknown }>, message: TransportMessage): Outcome {
+    this.#logUnreadable(decoded);
+    // `topic-invalid` is no error on a broker, which then handles the message as an ordinary MQTT message.
+    const isOtherTopic =
+      decoded.fault === 'topic-invalid' && (this.#deps.isBroker || this.#client.hasOtherTopics === true);
+    if (isOtherTopic) return decoded.fault;
+    const isOrdinary = decoded.sender !== undefined && this.#mayBeOrdinaryTopic(decoded.sender);
+    return this.#refuse(message, isOrdinary ? 'topic-invalid' : decoded.fault, decoded.why);
   }
 
   /**

@@ -183,8 +183,9 @@ export class RuleMessages implements StepMessages {
   async sendAgain(event: RuleMessage, { text, marks, limitKey, to }: Notice): Promise<void> {
     const send = this.#notifySteps?.find(marks)?.send;
     if (send === undefined) throw new ClusterError('not-found', 'the rule no longer has the step of the message');
-    if ((await send(event, text, limitKey, to)) > 0)
+    if ((await send(event, text, limitKey, to)) > 0) {
       throw new ClusterError('overloaded', 'every holds the message back');
+    }
   }
 
   /**

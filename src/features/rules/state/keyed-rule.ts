@@ -554,41 +554,45 @@ export class KeyedRule {
    * An event keeps the time at which the first node received it, even if it has waited for a new owner.
    */
   #takeForwarded(slot: OwnedSlot, clockId: number, events: readonly ForwardedEvent[]): EventsResponse {
-    const { cluster } = this.#deps;
-    const nowMs = this.state.time.now();
-    const aheadMs = cluster?.aheadOf(clockId) ?? 0;
+    const findTakenMs = this.#createTimeConverter(clockId);
     const withId = events.filter(({ id }) => id !== undefined);
     const fillMax = Math.max(...withId.map(({ event }) => findFillMax(event.headers)));
     const isDuplicate = this.#createDuplicateCheck(slot);
     const ids = new Set<string>();
     let refusal: string | undefined;
-    let unfit: { readonly why: string; readonly ids: string[]; readonly keys: Set<string> } | undefined;
+    const unfit = new UnfitEvents();
     for (const forwarded of events) {
-      const { key, id, takenMs } = forwarded;
+      const { key, id } = forwarded;
       const event = this.#completeAttributes(forwarded);
       if (event === undefined) {
         refusal ??= id && 'the rule reads the device of the event';
         continue;
       }
-      const storedId = id?.startsWith(overflowMark) === true ? id.slice(overflowMark.length) : id;
+      const storedId = withoutOverflowMark(id);
       if (storedId !== undefined) {
         if (ids.has(storedId) || isDuplicate(storedId)) continue;
         refusal ??= this.#admitEventWithId(slot, key, ids.size === 0, fillMax);
         if (refusal !== undefined) continue;
       }
-      const ageMs = nowMs - takenMs - aheadMs;
-      const timed = { key, event, id, takenMs: this.#isAgePlausible(ageMs, id) ? nowMs - ageMs : nowMs };
-      const result = id !== undefined && unfit?.keys.has(key) === true ? behindOverflow : this.#takeOne(slot, timed);
+      const timed = { key, event, id, takenMs: findTakenMs(forwarded) };
+      const result = unfit.blocks(timed) ? behindOverflow : this.#takeOne(slot, timed);
+      unfit.note(timed, result);
       // The id of a skipped report is not stored. A device that reconnects may send the same report again with that id,
       // and the retransmission must not be discarded as a duplicate.
       if (storedId !== undefined && result === 'taken') ids.add(storedId);
-      if (id === undefined || typeof result === 'string') continue;
-      unfit ??= { why: result.unfit, ids: [], keys: new Set() };
-      unfit.ids.push(id);
-      unfit.keys.add(key);
     }
     this.#storeIds(slot, [...ids], events);
-    return refusal === undefined && unfit !== undefined ? [unfit.why, unfit.ids] : [refusal];
+    return refusal === undefined && unfit.why !== undefined ? [unfit.why, unfit.ids] : [refusal];
+  }
+
+  /** Returns a function that converts the time at which another node has taken an event to this node's clock. */
+  #createTimeConverter(clockId: number): (event: ForwardedEvent) => number {
+    const nowMs = this.state.time.now();
+    const aheadMs = this.#deps.cluster?.aheadOf(clockId) ?? 0;
+    return ({ takenMs, id }) => {
+      const ageMs = nowMs - takenMs - aheadMs;
+      return this.#isAgePlausible(ageMs, id) ? nowMs - ageMs : nowMs;
+    };
   }
 
   #findReceivedMs(id: string | undefined): number {
@@ -702,5 +706,28 @@ export class KeyedRule {
     if (slot === undefined || !placed.isServing(index)) return void this.#forwarder.add(index, forwarded);
     state.take(slot, forwarded);
     return state.writeIfMany();
+  }
+}
+
+function withoutOverflowMark(id: string | undefined): string | undefined {
+  return id?.startsWith(overflowMark) === true ? id.slice(overflowMark.length) : id;
+}
+
+/** The acknowledged events of one batch whose keys do not fit. Later events of such a key must follow them. */
+class UnfitEvents {
+  /** Why the first one does not fit. */
+  why: string | undefined;
+  readonly ids: string[] = [];
+  #keys: Set<string> | undefined;
+
+  blocks({ key, id }: ForwardedEvent): boolean {
+    return id !== undefined && this.#keys?.has(key) === true;
+  }
+
+  note({ key, id }: ForwardedEvent, result: TakeResult): void {
+    if (id === undefined || typeof result === 'string') return;
+    this.why ??= result.unfit;
+    this.ids.push(id);
+    (this.#keys ??= new Set()).add(key);
   }
 }

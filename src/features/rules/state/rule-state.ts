@@ -277,8 +277,9 @@ export class RuleState {
     if (isFromOverflow || typeof result === 'object') this.#overflowKeys.add(slot, key);
     if (typeof result !== 'object' || isFromOverflow) return result;
     // The device is not silent, although its events wait.
-    if (this.store.machine.plan.alarm?.silentMs !== undefined)
+    if (this.store.machine.plan.alarm?.silentMs !== undefined) {
       this.#timers.awaitDelayedEvents(key, 0, this.time.now(), true);
+    }
     if (id === undefined && this.#deps.overflow?.redeliver(event) !== true) this.#deps.monitor.lost(1, result.unfit);
     return result;
   }
@@ -326,10 +327,10 @@ export class RuleState {
       }
       scheduler?.close();
       if (outcome === 'late') isSkipped = this.#noteLate(event);
-      monitor.recordOutcome(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
+      this.#recordOutcome(outcome, event);
     } catch (error) {
       scheduler?.close();
-      if (findShortage(error) !== undefined && (id !== undefined || this.#deps.overflow?.canStoreEvents === true)) {
+      if (this.#mayOverflow(error, id)) {
         this.scheduleWrite();
         return { unfit: withoutCode(errorText(error)) };
       }
@@ -344,6 +345,18 @@ export class RuleState {
     } else this.evaluatedReports.forget(slot, key);
     this.scheduleWrite();
     return isSkipped ? 'skipped' : 'taken';
+  }
+
+  #recordOutcome(
+    outcome: Parameters<RuleStateDeps['monitor']['recordOutcome']>[0],
+    event: ForwardedEvent['event'],
+  ): void {
+    this.#deps.monitor.recordOutcome(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
+  }
+
+  /** Whether an event has failed for lack of room, and somebody can store it in the overflow. */
+  #mayOverflow(error: unknown, id: string | undefined): boolean {
+    return findShortage(error) !== undefined && (id !== undefined || this.#deps.overflow?.canStoreEvents === true);
   }
 
   /** Returns the time at which an event counts. If an edge delivers it late, the timers of its key wait for the rest. */
@@ -519,7 +532,7 @@ export class RuleState {
   #evaluateQuery({ key, event }: ForwardedEvent, nowMs: number): UnchangedOutcome | null {
     const { store } = this;
     const { scheduler } = this.#deps;
-    const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
+    const slot = this.#findSlotForQuery(key);
     // A query evaluates an event at the present time, which is wrong for one that an edge delivers late.
     if (slot === undefined || findReceivedMs(event) !== undefined) return null;
     if (isOutdated(event) || this.#awaitsBacklog(key, nowMs) || this.#overflowKeys.mustWait(slot, key)) return null;
@@ -536,6 +549,10 @@ export class RuleState {
     if (state.trend !== trend) store.cacheTrend(slot, state);
     if (state.isStored) slot.queriedMs.set(key, state.usedMs);
     return outcome;
+  }
+
+  #findSlotForQuery(key: string): OwnedSlot | undefined {
+    return this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
   }
 
   /**

@@ -94,8 +94,9 @@ export function countReplicaNodes(context: RoleContext, followers: readonly Foll
 export function areEnoughReplicas(context: RoleContext, followers: readonly Follower[]): boolean {
   const { settings, ranking } = context;
   const nodes = followers.map(({ node }) => node).filter((node) => context.isReplicaNode(node));
-  if (settings.disksMin === undefined)
+  if (settings.disksMin === undefined) {
     return settings.confirmAlone || nodes.some((one) => isOnSuitableHost(context, one));
+  }
   if (settings.disksMin === 1) return nodes.length > 0;
   return nodes.some((one) => nodes.some((other) => one !== other && ranking.areApart(one, other)));
 }

@@ -45,13 +45,8 @@ export function votersToReplicas(voters: number): ReplicationOption {
 }
 
 export function chooseVoters(setup: NodeSetup): VoterChoice {
-  const { copies, configuredVoters, storedVoters, joinedReplicas, namedNodes, peers } = setup;
-  const dataPeers = peers.filter(({ hasData }) => hasData);
-  if (setup.hasStore) {
-    const [other] = dataPeers;
-    if (copies !== undefined || other === undefined) return { kind: 'use', replicas: copies ?? 1 };
-    return { kind: 'refuse', reason: explainMissingCopies(other) };
-  }
+  const { copies, configuredVoters, storedVoters, joinedReplicas, peers } = setup;
+  if (setup.hasStore) return chooseWithStore(setup);
   const peerVoters = Math.max(0, ...peers.map((peer) => Math.max(peer.configuredVoters ?? 0, peer.actualVoters)));
   const voters = Math.max(configuredVoters, storedVoters, peerVoters);
   if (configuredVoters > 0) return { kind: 'use', replicas: copies ?? votersToReplicas(voters) };
@@ -59,10 +54,19 @@ export function chooseVoters(setup: NodeSetup): VoterChoice {
   if (joinsLoneNode || (storedVoters === 1 && peerVoters > 0)) {
     return { kind: 'refuse', reason: explainMissingVoters(setup) };
   }
-  if (voters > 0 || joinedReplicas !== undefined || (copies ?? 1) > 1) {
-    return { kind: 'use', replicas: copies ?? (joinedReplicas === 3 ? 3 : votersToReplicas(voters)) };
-  }
-  if (namedNodes === 1 && dataPeers.length === 0) return { kind: 'found' };
+  if (voters === 0 && joinedReplicas === undefined && (copies ?? 1) === 1) return chooseWithoutVoters(setup);
+  return { kind: 'use', replicas: copies ?? (joinedReplicas === 3 ? 3 : votersToReplicas(voters)) };
+}
+
+function chooseWithStore({ copies, peers }: NodeSetup): VoterChoice {
+  const other = peers.find(({ hasData }) => hasData);
+  if (copies !== undefined || other === undefined) return { kind: 'use', replicas: copies ?? 1 };
+  return { kind: 'refuse', reason: explainMissingCopies(other) };
+}
+
+function chooseWithoutVoters(setup: NodeSetup): VoterChoice {
+  const { namedNodes, peers } = setup;
+  if (namedNodes === 1 && !peers.some(({ hasData }) => hasData)) return { kind: 'found' };
   return { kind: peers.length + 1 < namedNodes ? 'wait' : 'refuse', reason: explainMissingVoters(setup) };
 }
 

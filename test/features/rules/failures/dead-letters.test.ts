@@ -86,7 +86,7 @@ describe('the dead letters of a rule', () => {
   it('include a wrong expression and a missing stream, before their report is acknowledged', async () => {
     await site.apply("to: '/out/{value + 1}', stream: later");
     await site.send('x', 'text', 0);
-    assert.deepEqual((await site.letters()).map(({ headers }) => headers['dead-letter-step']).toSorted(), [
+    assert.deepEqual((await site.letters()).map(({ headers }) => String(headers['dead-letter-step'])).toSorted(), [
       'stream',
       'to',
     ]);

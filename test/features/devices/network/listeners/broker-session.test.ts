@@ -100,8 +100,9 @@ describe('the session of a listener at another broker', function suite() {
   it('belongs to the node if a program starts the listener', async () => {
     const site = await Site.openWith({ data: '/data', copies: 1 }, 'b');
     const logins = await recordLogins(site);
-    for (const node of ['a', 'b', 'a'])
+    for (const node of ['a', 'b', 'a']) {
       await site.settle((await site.listen({ connect: 'mqtt://field' }, node)).stop());
+    }
     assert.deepEqual(
       Array.from(logins, (login) => login.split(' ')[0]),
       ['session', 'session'],
