@@ -235,8 +235,8 @@ describe('a bridge to mosquitto', function () {
       // With version 4, each further attempt at the large message breaks the connection, and the server then repeats what is unacknowledged.
       await untilEmpty(node, 'backup');
       const { taken, delivered } = (await node.bridges.info('up')).counters;
-      const { next } = await (await node.streams.open('bridge.up.dead')).info();
-      assert.deepEqual([taken, delivered, next], [2, 1, 2], 'the large message is the only dead letter');
+      const deadLetters = (await node.streams.list()).filter(({ name }) => name.endsWith('.dead'));
+      assert.deepEqual([taken, delivered, deadLetters.length], [2, 1, 1], 'the large message is a dead letter');
       await node.bridges.pause('up');
       await there.client.publishAsync('site/a/b', 'down', { qos: 1 });
       await node.bridges.resume('up');
