@@ -54,7 +54,7 @@ export async function settleVoters(host: Host): Promise<void> {
   if (!hasOption && (choice.kind === 'found' || setup.storedVoters === 1)) {
     ownVoterOf(host).isOwnVoter = true;
     stopAtSecondRegistry(host);
-  } else if (!hasOption) rememberReplicas(host, replicas);
+  } else if (!hasOption && hasMetVoters(setup)) rememberReplicas(host, replicas);
   if (setup.copies === undefined && replicas === 1) warnOfMoreVoters(host);
 }
 
@@ -112,10 +112,16 @@ function countAnnouncedVoters({ clusterParts }: Host, node: { name: string; epoc
 
 function readJoinedReplicas({ storage }: Host): ReplicationOption | undefined {
   const table = storage?.state.table(joinTable);
-  // Releases before 0.5.0 stored only that the node had joined a cluster with a registry.
+  // The older form of the mark has no number. The next start that meets the voters stores it.
   return (
     ([1, 2, 3] as const).find((count) => count === table?.get(replicasKey)?.[0]) ??
     (table?.has('without-copies') === true ? 1 : undefined)
+  );
+}
+
+function hasMetVoters({ storedVoters, peers }: NodeSetup): boolean {
+  return (
+    storedVoters > 0 || peers.some(({ configuredVoters = 0, actualVoters }) => configuredVoters + actualVoters > 0)
   );
 }
 

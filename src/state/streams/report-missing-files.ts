@@ -8,7 +8,7 @@ export function reportMissingFiles(log: Log, stream: string, health: NodeHealth)
       kind: 'lost',
       subject: `files of stream ${stream}`,
       message: `Files with records from sequence ${log.missingFrom} on were deleted or replaced, and the stream has no other replica.`,
-      remedy: 'Find out what changes files in the data directory. Replicate the stream with the option copies.',
+      remedy: 'Find out what changes files in the data directory. Run three voters, so that the stream has replicas.',
     });
   });
 }

@@ -82,10 +82,28 @@ describe('the voters and replicas of a node with a data directory', () => {
 
   it('refuses a second data directory at an external registry, until it has the option copies', async () => {
     const cluster = new SimCluster(10, ['a', 'b']);
-    const options = { data: '/data', registry: { backend: new MemoryRegistry(cluster.simulator) } };
+    const options = { data: '/data', copies: undefined, registry: new MemoryRegistry(cluster.simulator) };
     assert.equal(replicationOptionOf(await cluster.settle(cluster.start('a', options))), 1);
     await assert.rejects(cluster.settle(cluster.start('b', options)), isRefusal(/Add `copies: 3`/));
     assert.equal(replicationOptionOf(await cluster.settle(cluster.start('b', { ...options, copies: 2 }))), 2);
+  });
+
+  it('refuses the last of the named nodes if they ask for replicas and have no voters', async () => {
+    const cluster = new SimCluster(11, ['a', 'b']);
+    await cluster.settle(cluster.start('a', { ...withoutVoters, copies: 2 }));
+    await assert.rejects(cluster.settle(cluster.start('b', { ...withoutVoters, copies: 2 })), isRefusal(/`registry/));
+    await cluster.settle(cluster.stop('a'));
+    const node = await cluster.settle(cluster.start('a', alone));
+    await cluster.settle(node.registry.put('/limit', '10'));
+  });
+
+  it('restarts as its own voter beside a node without data that names it', async () => {
+    const cluster = new SimCluster(12, ['a', 'b']);
+    await cluster.settle((await cluster.settle(cluster.start('a', alone))).registry.put('/limit', '10'));
+    const worker = await cluster.settle(cluster.start('b', { registry: { voters: ['a:7700'] } }));
+    await cluster.settle(cluster.stop('a'));
+    await cluster.settle(cluster.start('a', { ...withoutVoters, seeds: ['b:7700'] }));
+    assert.equal((await cluster.settle(worker.registry.get('/limit')))?.value, '10');
   });
 
   it('grows from its own voter to three, also at another address', async () => {

@@ -51,10 +51,10 @@ export function chooseVoters(setup: NodeSetup): VoterChoice {
   const voters = Math.max(configuredVoters, storedVoters, peerVoters);
   if (configuredVoters > 0) return { kind: 'use', replicas: copies ?? votersToReplicas(voters) };
   const joinsLoneNode = joinedReplicas === undefined && peers.some(isOwnVoter);
-  if (joinsLoneNode || (storedVoters === 1 && peerVoters > 0)) {
+  if (joinsLoneNode || (storedVoters === 1 && peers.some(isOtherVoter))) {
     return { kind: 'refuse', reason: explainMissingVoters(setup) };
   }
-  if (voters === 0 && joinedReplicas === undefined && (copies ?? 1) === 1) return chooseWithoutVoters(setup);
+  if (voters === 0 && joinedReplicas === undefined) return chooseWithoutVoters(setup);
   return { kind: 'use', replicas: copies ?? (joinedReplicas === 3 ? 3 : votersToReplicas(voters)) };
 }
 
@@ -65,9 +65,18 @@ function chooseWithStore({ copies, peers }: NodeSetup): VoterChoice {
 }
 
 function chooseWithoutVoters(setup: NodeSetup): VoterChoice {
-  const { namedNodes, peers } = setup;
-  if (namedNodes === 1 && !peers.some(({ hasData }) => hasData)) return { kind: 'found' };
-  return { kind: peers.length + 1 < namedNodes ? 'wait' : 'refuse', reason: explainMissingVoters(setup) };
+  const { copies = 1, namedNodes, peers } = setup;
+  const isAlone = namedNodes === 1 && !peers.some(({ hasData }) => hasData);
+  const reason = explainMissingVoters(setup);
+  if (!isAlone && peers.length + 1 >= namedNodes) return { kind: 'refuse', reason };
+  // A node that asks for replicas expects voters, and need not learn the number from them.
+  if (copies > 1) return { kind: 'use', replicas: copies };
+  return isAlone ? { kind: 'found' } : { kind: 'wait', reason };
+}
+
+/** A node without data that names voters may only be a client of this node's registry. */
+function isOtherVoter({ hasData, configuredVoters = 0, actualVoters }: PeerSetup): boolean {
+  return actualVoters > 0 || (hasData && configuredVoters > 0);
 }
 
 /** True for a node that has become the only voter because it was alone, and not by its options. */
@@ -81,7 +90,11 @@ export function explainMissingVoters({ address, peers }: Pick<NodeSetup, 'addres
   const known = [address, ...dataPeers.map((peer) => peer.address)].toSorted();
   const list = [...known, 'HOST:PORT', 'HOST:PORT'].slice(0, 3).join(', ');
   const threeVoters = `For three replicas, add \`registry: [${list}]\` to these three nodes (flag: --registry; in a program: registry: { voters: [...] })`;
-  const [other] = dataPeers;
+  const other = dataPeers[0];
+  const voter = peers.find(({ actualVoters }) => actualVoters > 0);
+  if (other === undefined && voter !== undefined) {
+    return `this node is its own voter, and ${voter.name} has started a second registry. Remove the option \`registry\` there`;
+  }
   if (other === undefined) {
     return `this node has a data directory and expects other nodes, but has found no voter of the registry. If no other node has a data directory, add \`registry: true\`. ${threeVoters}`;
   }
