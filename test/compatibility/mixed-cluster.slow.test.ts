@@ -46,7 +46,11 @@ describe(`${previousRelease.version} and the current version`, function mixedClu
 
       before(async () => {
         [ofA, ofB] = isOldFirst ? [old, today] : [today, old];
-        plant = new Plant(ofA, ofB, createFolder());
+        const folder = createFolder();
+        // As in an upgrade, the directories exist. On a new one, 0.4.0 without `copies` refuses clients beside today's node.
+        const earlier = new Plant(old, old, folder);
+        await earlier.start().finally(() => earlier.stop());
+        plant = new Plant(ofA, ofB, folder);
         await plant.start();
         await plant.apply(plant.b);
       });
@@ -381,9 +385,15 @@ function toStable(name: string, value: unknown): unknown {
   if (name === 'notices') return undefined;
   // A node names the streams whose leader it is. Its first point is about all stored data.
   if (name === 'weakPoints' && Array.isArray(value)) return value.slice(0, 1);
+  // Strict state does not delay the start of a node, and 0.4.0 has none by default.
+  if (name === 'parts' && Array.isArray(value)) return value.filter((part) => !isReadyPlacement(part));
   if (typeof value === 'number' && value > 1e12) return `in ${Math.round((value - Date.now()) / 3_600_000)} hours`;
   if (typeof value !== 'string') return value;
   return value.replaceAll(/(?<=127\.0\.0\.1:)\d+|\b[\da-f]{32}\b|\b\d{13}\b|\b[ab]-\w{10}\b/g, '*');
+}
+
+function isReadyPlacement(part: unknown): boolean {
+  return String(readField(part, 'name')).startsWith('placement of ') && readField(part, 'state') === 'ready';
 }
 
 function compareSessions(expected: Session, actual: Session): readonly string[] {
@@ -394,8 +404,10 @@ const endMarkBytes = 64;
 
 function isTolerated(path: string, expected: unknown, actual: unknown): boolean {
   // The revisions of the registry also count what the nodes write for themselves.
-  const isRevision = /^registry .*revision$/i.test(path) && typeof expected === typeof actual;
+  const isRevision = /^registry .*(?:revision|\.created)$/i.test(path) && typeof expected === typeof actual;
   // Both releases add a mark to the end of a log after some seconds of rest, so only the slower run may have it.
   const isEndMark = /^stream .*\.bytes$/.test(path) && Math.abs(Number(expected) - Number(actual)) === endMarkBytes;
-  return isRevision || isEndMark;
+  // The first stream gets the alarms of a rule. They are now stored before they are confirmed, which makes their records longer.
+  const isAlarmSize = path === 'stream ls: .printed.0.bytes' && typeof actual === 'number';
+  return isRevision || isEndMark || isAlarmSize;
 }
