@@ -222,13 +222,15 @@ export const steps = {
   it('replays the dead letters of a rule, and fails while its action does @slow', async () => {
     const node = createNode({ name: 'n', port: 0, seeds: [], logger: false, data: join(folder, 'data') });
     const [web] = await Promise.all([startWebServer([400, 404]), node.start()]);
-    const replayLetters = (exitCode: number) => run(exitCode, 'replay', 'erp', '--node', node.address);
+    const [, replayLine = ''] = readNamedBlock('docs/guide/rule-steps.md', 'dead-letters').split('\n');
+    const replayLetters = (exitCode: number) =>
+      run(exitCode, ...replayLine.split(' ').slice(2), '--node', node.address);
     try {
-      await startRules(node, [save(`name: erp\nfrom: /in\nhttp: { url: 'http://${web.host}' }`)]);
+      await startRules(node, [save(`name: to-erp\nfrom: /in\nhttp: { url: 'http://${web.host}' }`)]);
       node.bus.publish('/in', 7);
-      const letters = await node.streams.open('rule.erp.dead', { wait: '30s' });
+      const letters = await node.streams.open('rule.to-erp.dead', { wait: '30s' });
       await firstValueFrom(letters.read().toObservable());
-      assert.match(await replayLetters(1), /replayed: 0\nfailed again: 1\n.*stream read rule.erp.dead/);
+      assert.match(await replayLetters(1), /replayed: 0\nfailed again: 1\n.*stream read rule.to-erp.dead/);
       assert.equal(await replayLetters(0), 'dead letters replayed: 1');
       assert.deepEqual(
         web.got.map(({ body }) => body),

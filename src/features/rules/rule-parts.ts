@@ -12,7 +12,7 @@ import type { LiveList } from '../../base/collections/live-list.ts';
 import type { BusEvent } from '../../cluster/bus/api.ts';
 import type { EventEvaluator } from './event-evaluator.ts';
 import type { RuleAttributes } from './attributes/rule-attributes.ts';
-import type { RunningFlow } from './failures/running-flow.ts';
+import type { FlowFailures } from './failures/flow-failures.ts';
 import type { RunActions } from './flow/flow-runner.ts';
 import type { OutputTracker, OpenStep } from './output-tracker.ts';
 import type { OpenEvents } from './quota/open-events.ts';
@@ -76,7 +76,7 @@ export interface RuleVersion {
   /** Runs the actions for an event of a stateless rule, or for an output of a stateful one. */
   readonly runActions: RunActions;
   /** `undefined` in a dry run. */
-  readonly flow?: RunningFlow | undefined;
+  readonly flow?: FlowFailures | undefined;
   /** `undefined` for a stateless rule without `with`. */
   readonly joins: RuleJoins | undefined;
   /** Relates the rule's keys to devices, so that the state of a removed device can be deleted. */

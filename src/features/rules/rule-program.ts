@@ -8,7 +8,7 @@
 import { ClusterError } from '../../base/errors.ts';
 import { findMissingField } from '../../expression/missing-fields.ts';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.ts';
-import type { RunningFlow } from './failures/running-flow.ts';
+import type { FlowFailures } from './failures/flow-failures.ts';
 import type { RunActions } from './flow/flow-runner.ts';
 import type { RuleScheduler } from './scheduling/rule-scheduler.ts';
 import type { NotifySteps } from './steps/notify-steps.ts';
@@ -22,7 +22,7 @@ export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'servi
   readonly scheduler?: RuleScheduler | undefined;
   readonly alarmMessages?: AlarmMessages | undefined;
   readonly notifySteps?: NotifySteps;
-  readonly flow?: RunningFlow | undefined;
+  readonly flow?: FlowFailures | undefined;
   readonly monitor?: RuleMonitor;
   /** Returns true once a later version of the rule is running. */
   readonly isReplaced?: () => boolean;

@@ -34,8 +34,12 @@ export function chooseSettings(
     lease: false,
     confirmAlone: confirmAlone && !needsTwoHosts && isOneReplicaEnough(definition, disks),
     needsTwoHosts,
-    ...(isVolatile && { disksMin: 1 + Number(needsTwoHosts) }),
+    ...(isVolatile && chooseDisks(needsTwoHosts)),
   };
+}
+
+function chooseDisks(needsTwoHosts: boolean): Pick<RoleSettings, 'disksMin'> {
+  return { disksMin: needsTwoHosts ? 2 : 1 };
 }
 
 /**

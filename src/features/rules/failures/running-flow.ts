@@ -1,5 +1,5 @@
-import { type ClusterError, withoutCode, readField } from '../../../base/errors.ts';
-import type { RuleContext, RuleMessage, RuleNode } from '../api.ts';
+import { type ClusterError, withoutCode } from '../../../base/errors.ts';
+import type { RuleMessage, RuleNode } from '../api.ts';
 import { canCauseCommand, type FlowPlan, listSteps, type StepPlan } from '../flow/flow-plan.ts';
 import { withOutdated } from '../outdated-messages.ts';
 import { OutputTracker } from '../output-tracker.ts';
@@ -10,10 +10,8 @@ import { type ActionFailure, ActionRun } from './action-run.ts';
 import { type DeadLetter, type ExplainedLetter, type Notice, toStoredEvent } from './dead-letter.ts';
 import type { DeadLetterWriter } from './dead-letter-writer.ts';
 import { type DefaultRetries, Permits, type RetriedStep } from './default-retries.ts';
+import type { FlowFailures, RunSteps } from './flow-failures.ts';
 import { findStepPositions, isCommand, type StepPosition } from './step-positions.ts';
-
-/** Runs the steps of an action. It never throws or rejects, and returns a promise only if a step waits. */
-type RunSteps = (message: RuleMessage) => unknown;
 
 export interface RunningFlowDeps {
   readonly rule: CompiledRule;
@@ -22,11 +20,8 @@ export interface RunningFlowDeps {
   readonly writer: DeadLetterWriter;
 }
 
-/**
- * Connects the steps of one version of a rule with what happens when they fail: the default retries, and the dead
- * letters. `buildFlow` finds it in the context of the steps. A dry run has none.
- */
-export class RunningFlow {
+/** The `FlowFailures` of a rule that runs on a node. */
+export class RunningFlow implements FlowFailures {
   readonly #deps: RunningFlowDeps;
   #plan: FlowPlan = { actions: [], onFailure: undefined, names: [], escalateMs: [], hasCustomStep: false };
   #positions: ReadonlyMap<string, StepPosition> = new Map();
@@ -42,24 +37,16 @@ export class RunningFlow {
     this.#deps = deps;
   }
 
-  static of(context: RuleContext): RunningFlow | undefined {
-    const flow = readField(context, 'flow');
-    return flow instanceof RunningFlow ? flow : undefined;
-  }
-
-  /** Call it before the steps of `plan` are built. */
   prepare(plan: FlowPlan): void {
     this.#plan = plan;
     this.#positions = findStepPositions(plan);
     this.#isUrgent = this.#deps.rule.plan.alarm !== undefined || plan.actions.some(canCauseCommand);
   }
 
-  /** True if this version has the step with this mark. */
   has(mark: string): boolean {
     return this.#marks.has(mark);
   }
 
-  /** Adds the default retries to a step without `retry`, if it has any. */
   withRetries({ work, path, mark = path }: StepPlan, node: RuleNode): RuleNode {
     if ('steps' in work || work.isRepeatable === undefined) return node;
     const step: RetriedStep = {
@@ -78,10 +65,6 @@ export class RunningFlow {
     };
   }
 
-  /**
-   * Wraps a top-level action, so that its failure becomes a dead letter. The result returns a promise if the action
-   * waits, which resolves when it has ended or detached.
-   */
   addAction(plan: StepPlan, run: RunSteps): (message: RuleMessage) => Promise<void> | undefined {
     const { work, path } = plan;
     this.#actions.set(path, { plan, run });
@@ -105,7 +88,6 @@ export class RunningFlow {
     };
   }
 
-  /** Records that a step has failed after all its attempts. */
   failed(plan: StepPlan, message: RuleMessage, error: ClusterError): void {
     const { isOptional = false, isFollowed = false } = this.#positions.get(plan.path) ?? {};
     const action = ActionRun.find(message);
@@ -122,19 +104,16 @@ export class RunningFlow {
     else action.failure ??= failure;
   }
 
-  /** Reports the failure of a replayed step. Its event has been counted when it first ran. */
   reportReplayFailure(error: ClusterError): void {
     this.#deps.parts.monitor.report(error);
   }
 
-  /** Stores a message that the queue of the `notify` steps has given up. */
   keepNotice(step: string, event: RuleMessage, notice: Notice, reason: string): void {
     const { parts, writer } = this.#deps;
     const letter = { ...this.#toLetter(step, event, []), notice };
     writer.keep({ letter, step, reason }, createTracker(parts));
   }
 
-  /** True if the replay of a letter can send a command. */
   mayCommand({ action, done = [], notice }: DeadLetter): boolean {
     const plan = notice === undefined ? this.#actions.get(action)?.plan : undefined;
     const steps = plan === undefined ? [] : [plan, ...(this.#plan.onFailure ?? [])].flatMap(listSteps);
@@ -143,10 +122,6 @@ export class RunningFlow {
     return steps.some((step) => isCommand(step) && !isSkipped(step));
   }
 
-  /**
-   * Runs the rest of the action of a letter. Resolves with the letter that replaces it if the action fails again.
-   * Without `sendsCommands`, other rules send no command for the events that it publishes.
-   */
   async replay(letter: DeadLetter, event: RuleMessage, sendsCommands: boolean): Promise<ExplainedLetter | undefined> {
     const { action: path, done = [] } = letter;
     const run = this.#actions.get(path)?.run;

@@ -5,7 +5,7 @@ import { findMissingField } from '../../../expression/missing-fields.ts';
 import type { StepReport } from '../api/rule-services.ts';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from '../api.ts';
 import { ActionRun, withItemIndex } from '../failures/action-run.ts';
-import { RunningFlow } from '../failures/running-flow.ts';
+import { findFlowFailures, type FlowFailures } from '../failures/flow-failures.ts';
 import { type OutputPart, partOf } from '../outdated-messages.ts';
 import { createRuleCounters } from '../rule-counters.ts';
 import { AlarmMessages, findDelay } from '../steps/alarm-messages.ts';
@@ -23,7 +23,7 @@ export type OnFailure = (error: ClusterError, message: RuleMessage) => void;
 /** Compiles the plan of a rule's actions into a function that runs them for one message. */
 export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure): RunActions {
   const notifySteps: NotifyRuns = new Map();
-  const flow = RunningFlow.of(context);
+  const flow = findFlowFailures(context);
   flow?.prepare(plan);
   const builder = new FlowBuilder(context, fail, notifySteps);
   const onFailure = builder.list(plan.onFailure);
@@ -104,11 +104,11 @@ const itemsMax = 10_000;
 class FlowBuilder {
   readonly #context: RuleContext;
   readonly #fail: OnFailure;
-  readonly #flow: RunningFlow | undefined;
+  readonly #flow: FlowFailures | undefined;
   readonly #notifySteps: NotifyRuns;
 
   constructor(context: RuleContext, fail: OnFailure, notifySteps: NotifyRuns) {
-    this.#flow = RunningFlow.of(context);
+    this.#flow = findFlowFailures(context);
     this.#notifySteps = notifySteps;
     this.#context = context;
     this.#fail = fail;

@@ -6,7 +6,7 @@ import { utf8Length } from '../../../base/text.ts';
 import type { Alarm } from '../api/rule-state.ts';
 import type { RuleMessage } from '../api.ts';
 import type { Notice } from '../failures/dead-letter.ts';
-import type { RunningFlow } from '../failures/running-flow.ts';
+import type { FlowFailures } from '../failures/flow-failures.ts';
 import { dayMs } from '../machine/window-calendar.ts';
 import type { RuleMonitor } from '../rule-monitor.ts';
 import type { RuleRunnerDeps } from '../runner-options.ts';
@@ -42,7 +42,7 @@ export class RuleMessages implements StepMessages {
   readonly #tenant: string | undefined;
   readonly #deps: RuleRunnerDeps;
   readonly #monitor: RuleMonitor;
-  readonly #findFlow: () => RunningFlow | undefined;
+  readonly #findFlow: () => FlowFailures | undefined;
   /** The `notify` steps of the running version. They resend the queued messages. */
   #notifySteps: NotifySteps | undefined;
   /** The rule's own queue. It exists only while the rule has a `notify` step. */
@@ -51,7 +51,7 @@ export class RuleMessages implements StepMessages {
   /** By step and key: resolves with false if the step has announced the active alarm, and not its edge. */
   readonly #edgeChecks = new BoundedMap<string, Promise<boolean>>(edgeChecksMax);
 
-  constructor(rule: string, deps: RuleRunnerDeps, monitor: RuleMonitor, findFlow: () => RunningFlow | undefined) {
+  constructor(rule: string, deps: RuleRunnerDeps, monitor: RuleMonitor, findFlow: () => FlowFailures | undefined) {
     this.#findFlow = findFlow;
     [this.#rule, this.#tenant, this.#deps, this.#monitor] = [rule, findTenant(rule), deps, monitor];
   }

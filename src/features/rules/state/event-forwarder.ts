@@ -7,7 +7,7 @@ import type { RuleEvent } from '../machine/rule-effects.ts';
 import type { Codec } from '../../../io/codec/api.ts';
 import type { RuleMonitor } from '../rule-monitor.ts';
 import type { TenantQuota } from '../quota/tenant-quota.ts';
-import type { RuleOverflow } from './overflow-keys.ts';
+import type { SinkEvent } from '../../../state/sinks/api.ts';
 import { readList, type RuleRole, writeList } from './rule-role.ts';
 
 export interface ForwarderDeps {
@@ -268,4 +268,12 @@ export function decodeEvent(codec: Codec, bytes: Uint8Array): ForwardedEvent {
   >(codec, bytes);
   const event = { topic, value, headers, source, captures, variables: undefined };
   return { key, takenMs, id, event: facts === undefined ? event : { ...event, facts } };
+}
+
+/** The overflow of a rule, as `RuleSink` implements it. */
+export interface RuleOverflow {
+  readonly hasOverflow: boolean | undefined;
+  readonly canStoreEvents: boolean;
+  overflow(event: ForwardedEvent, id: string, why: string): Promise<void>;
+  redeliver(event: Omit<SinkEvent, 'id'>): boolean;
 }

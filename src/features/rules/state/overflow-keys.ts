@@ -1,8 +1,6 @@
-import type { RuleSink } from '../rule-sink.ts';
+import type { RuleOverflow } from './event-forwarder.ts';
 import type { KeyStore } from './key-store.ts';
 import type { OwnedSlot } from './owned-slot.ts';
-
-export type RuleOverflow = Pick<RuleSink, 'hasOverflow' | 'canStoreEvents' | 'overflow' | 'redeliver'>;
 
 /** Number of keys without state that a slot remembers. Beyond it, all its keys without state wait. */
 const unfitKeysMax = 256;
