@@ -8,6 +8,8 @@ export interface ClusterSetupDeps {
   readonly links: Links;
   readonly registry: Pick<NodeRegistry, 'isPresent' | 'whenPresent' | 'voters'>;
   readonly hasData: boolean;
+  /** True if this node is set up to be the only voter. */
+  readonly isOwnVoter: boolean;
   /** The option `strict` of the node. */
   readonly isStrictByDefault: boolean;
   /** True if other machines can reach this node, so that a network partition can separate it from its peers. */
@@ -65,12 +67,15 @@ export class ClusterSetup {
    * no other node can claim a slot without it.
    */
   requestsStrict(isStrict: boolean, hasOtherNodes: boolean): boolean {
-    const { isStrictByDefault, registry, hasData } = this.#deps;
+    const { isStrictByDefault, registry, hasData, isOwnVoter, links } = this.#deps;
     if (!isStrictByDefault || isStrict) return isStrictByDefault;
     if (!registry.isPresent && !this.#hasDataNodes) return false;
     // The voters may have no majority until the data nodes of 0.4.0 without the option `copies` are upgraded.
     if ([...this.#dataNodesOf040.values()].includes(false)) return false;
-    return hasOtherNodes || registry.voters.length !== 1 || (!hasData && this.#hasDataNodes);
+    // A new voter has no list of voters until it has founded the registry.
+    const { length } = registry.voters;
+    const isOnlyVoter = length === 1 || (length === 0 && isOwnVoter && links.links().length === 0);
+    return hasOtherNodes || !isOnlyVoter || (!hasData && this.#hasDataNodes);
   }
 
   /**

@@ -10,6 +10,7 @@ import { healthOf } from '../../host/node-health.ts';
 import { replicationFactorOf } from '../../host/replication-factor.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { findStoringMembers } from '../../host/member-traits.ts';
+import { ownVoterOf } from '../registry/api/voters.ts';
 import { registry } from '../registry/feature.ts';
 import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
 import { degradedNodesOf } from './api/degraded-nodes.ts';
@@ -27,6 +28,7 @@ import { retainedRecordsOf } from './api/retained-records.ts';
 export interface PlacementHostOptions extends Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'> {
   readonly host: string;
   readonly strict: boolean;
+  readonly registry: { readonly voters: 'self' | readonly string[] };
 }
 
 /** The placement of a running node. */
@@ -99,7 +101,9 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
 
 function readSetup(host: FeatureHost<PlacementHostOptions>): ClusterSetup {
   const { options, environment, clusterParts } = host;
+  const { voters } = options.registry;
   return new ClusterSetup({
+    isOwnVoter: ownVoterOf(host).isOwnVoter || voters === 'self' || voters.join() === clusterParts.address,
     links: clusterParts.links,
     registry: host.api(registry),
     hasData: host.storage !== undefined,

@@ -132,6 +132,12 @@ describe('objects without any option', () => {
     assert.deepEqual(await add('b', 1), [4]);
   });
 
+  it('need no claims on a lone data node that is still founding its registry', async () => {
+    const starting = sim.start('a', { data: '/data', registry: false, seeds: [] });
+    await sim.settle(starting.then((node) => node.objects.define(counter)));
+    assert.deepEqual([await add('a', 1), await isStrict('a')], [[1], false]);
+  });
+
   it('are served soon after a crash of a lone data node, also with an explicit strict', async () => {
     const ticket = defineObject('ticket', { ...counter.definition, strict: true });
     const next = async (): Promise<number> => {
