@@ -39,7 +39,7 @@ export function chooseSettings(
 }
 
 function chooseDisks(needsTwoHosts: boolean): Pick<RoleSettings, 'disksMin'> {
-  return { disksMin: needsTwoHosts ? (2 as const) : (1 as const) };
+  return { disksMin: needsTwoHosts ? 2 : 1 };
 }
 
 /**
