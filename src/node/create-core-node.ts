@@ -19,6 +19,7 @@ const featureOptions = {
   data: true,
   storage: true,
   copies: true,
+  strict: true,
   lingerMaxMs: true,
   history: true,
   files: true,
