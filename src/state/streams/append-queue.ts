@@ -7,6 +7,7 @@ import type { DeliveryCallbacks } from '../sinks/api.ts';
 import type { AppendReceipt } from './api.ts';
 import type { NodeStreamParts } from './stream-context.ts';
 import type { AppendResult, AppendHints, NewRecord } from './stream-host.ts';
+import { isAtLimit } from './stream-leader.ts';
 
 /** Maximum number of records in one call to the leader. `bytesMax` limits their total size. */
 const recordsMax = 4096;
@@ -171,6 +172,7 @@ export class AppendQueue {
           else if ('error' in result) reject(toOverallError(attempts, result.error));
           else resolve(result);
         });
+        this.#rejectWaitingAtLimit(results);
       } catch (error) {
         for (const { reject } of batch) reject(toOverallError(attempts, error));
         // In two cases, fail the queued records too. If the batch did not reach a leader, they would wait just as long
@@ -181,6 +183,19 @@ export class AppendQueue {
       }
     }
     this.#isSending = false;
+  }
+
+  /**
+   * After a refusal at the stream's limit, the queued records would overtake those that the writer resends. A custom
+   * `store` must see every record, so it refuses them itself.
+   */
+  #rejectWaitingAtLimit(results: readonly AppendResult[]): void {
+    if (!this.#writerRetries || this.#store !== undefined || this.#waiting.length === 0) return;
+    for (const result of results) {
+      if (!('error' in result) || !isAtLimit(result.error)) continue;
+      for (const { reject } of this.#waiting.splice(0)) reject(result.error);
+      return;
+    }
   }
 
   /** Whether a record that fails with this error will be sent again, by the writer or by this queue. */
