@@ -61,7 +61,7 @@ interface Waiting {
 const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
 /** How long a step is retried. It covers a deployment or a failover of the server, but not a wrong address. */
 const retryWindowMs = 3_600_000;
-/** How long a step is retried while other steps wait for its outcome. */
+/** How long a step is retried while other steps, or all other messages, wait for its outcome. */
 const urgentRetryWindowMs = 10_000;
 /** Number of actions of a rule that can wait on one node without counting against its concurrency. */
 const detachedMax = 10_000;
@@ -206,11 +206,13 @@ export class DefaultRetries {
 
   /** Waits until the next attempt is due. Throws the last error if that would be too late. */
   async #backOff(waiting: Waiting): Promise<void> {
-    const { deps, cancel, monitor } = this.#parts;
+    const { deps, options, cancel, monitor } = this.#parts;
     const { step, error, failedMs, failureCount } = waiting;
     if (error === undefined || cancel.cancelled) return;
     const dueMs = failedMs + Math.max(retryDelayMs(backoff, failureCount - 1), readRetryAfterMs(error));
-    if (dueMs > after(waiting.sinceMs, step.isUrgent ? urgentRetryWindowMs : retryWindowMs)) throw error;
+    // With a concurrency of 1, a message that its server cannot process holds up the whole rule.
+    const isUrgent = step.isUrgent || (options.concurrencyMax === 1 && !isOutage(error));
+    if (dueMs > after(waiting.sinceMs, isUrgent ? urgentRetryWindowMs : retryWindowMs)) throw error;
     monitor.retried(error);
     deps.services?.onStep?.({ rule: this.#rule, step: step.path, outcome: 'retried', why: error.message });
     const waitMs = dueMs - deps.clock.now();

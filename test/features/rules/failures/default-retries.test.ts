@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.ts';
 import { ClusterError } from '../../../../src/base/errors.ts';
+import { startRunner } from '../../../../src/features/rules/cluster/node-runners.ts';
+import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { ActionSite } from './action-site.ts';
 
 const put = "http: { method: PUT, url: 'http://erp.test/{id}' }";
@@ -32,6 +34,19 @@ describe('an action without retry', () => {
     await site.plant.pass(3_500_000);
     assert.deepEqual(await site.reasons(), []);
     await site.plant.pass(100_000);
+    assert.deepEqual(await site.reasons(), ['the server answered PUT with status 500: "no"']);
+  });
+
+  it('holds up a rule with a concurrency of 1 through an outage, but only for seconds for a bad message', async () => {
+    const site = await ActionSite.start();
+    const rules = yamlToRules(`{ name: r, from: '/in/{id}', ${put} }`, site.node.parts.clock);
+    await site.plant.settle(startRunner(site.node, rules, { concurrencyMax: 1 }));
+    site.respond = () => 503;
+    for (const value of range(3)) await site.send('m', value, 20_000);
+    assert.deepEqual(await site.reasons(), []);
+    site.respond = ({ body }) => (body === '1' ? 500 : 200);
+    await site.plant.pass(45_000);
+    assert.deepEqual(site.bodies, ['0', '2']);
     assert.deepEqual(await site.reasons(), ['the server answered PUT with status 500: "no"']);
   });
 
