@@ -19,7 +19,8 @@ import {
 import { DeadLetters } from './dead-letters.ts';
 import type { ConnectorStateOwner } from './connector-state.ts';
 import type { BridgeFile } from './file/read-bridge.ts';
-import { findQueueFill, fullQueueRemedy } from './queue-fill.ts';
+import { streamFillOf } from '../../state/streams/api/engine.ts';
+import { fullQueueRemedy } from './queue-writer.ts';
 import { Receiver } from './receiver.ts';
 import type { PartialLag } from '../../host/lags.ts';
 import { findRetainedOfOthers } from './retained-of-others.ts';
@@ -338,7 +339,7 @@ export class PartRunner {
   /** Warns long before the queue is full, also if the bridge is only paused or too slow. */
   #updateFillWarning(): void {
     const { nodeHealth, name } = this.#deps;
-    const fill = findQueueFill(this.leader.log, this.file.queue);
+    const fill = Math.min(1, streamFillOf(this.leader.log, this.file.queue));
     if (fill < warningFill) {
       this.#clearFillWarning?.();
       return;

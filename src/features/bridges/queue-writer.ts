@@ -3,9 +3,13 @@ import { isBadMessage } from '../../base/failures.ts';
 import { retryWhile } from '../../base/time/retry.ts';
 import { type AppendQueue, type AppendResult, isAtLimit, type NewRecord } from '../../state/streams/api/engine.ts';
 import type { RunningBridgeDeps } from './bridge-parts.ts';
-import { fullQueueRemedy } from './queue-fill.ts';
 
 type Results = readonly AppendResult[];
+
+/** The remedy in the warnings about a queue that fills. Applying either change takes effect immediately. */
+export const fullQueueRemedy =
+  'see scalebus bridge ls for why it does not drain. To gain time, raise queue.bytes or queue.messages. ' +
+  'To release the senders and give up the oldest messages, set queue.whenFull to drop-oldest';
 
 /** Maximum number of records that wait in memory while the queue is unavailable or slow. Further ones are rejected. */
 const waitingMax = 200_000;

@@ -1,9 +1,9 @@
 import { findTenant, toOwnName } from '../../base/tenant-names.ts';
 import type { Concern } from '../../host/node-health.ts';
-import { retentionOf } from './definition.ts';
 import type { HostedStream } from './hosted-stream.ts';
 import type { LocalStreams } from './local-streams.ts';
 import { partitionOf } from './replication-settings.ts';
+import { streamFillOf } from './stream-fill.ts';
 
 /** The used fraction of a limit from which a stream is reported. */
 const warnFraction = 0.5;
@@ -33,9 +33,7 @@ export function findFillingStreams(local: LocalStreams): readonly Concern[] {
 }
 
 function fillOf({ leader: { definition, log } }: HostedStream, hasDeadLetters: boolean): number {
-  if (definition.whenFull !== 'refuse' || ((definition.topics ?? []).length === 0 && !hasDeadLetters)) return 0;
-  const { bytes = Infinity, events = Infinity } = retentionOf(definition);
-  return Math.max((log.end - log.first) / events, bytes === Infinity ? 0 : log.bytesFrom(log.first) / bytes);
+  return hasDeadLetters || (definition.topics ?? []).length > 0 ? streamFillOf(log, definition) : 0;
 }
 
 function describeRemedy(name: string, hosted: HostedStream): string {

@@ -22,6 +22,7 @@ export { mergeSources } from '../reading/merge-sources.ts';
 export { PendingSource } from '../reading/pending-source.ts';
 export { RemoteChunks } from '../remote-streams.ts';
 export { isInherited } from '../replication-settings.ts';
+export { streamFillOf } from '../stream-fill.ts';
 export { isAtLimit } from '../stream-leader.ts';
 export type { AppendResult, ChunkSource, NewRecord, Transfer } from '../stream-host.ts';
 export { findLogLag } from '../stream-lags.ts';
