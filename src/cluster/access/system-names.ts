@@ -13,6 +13,9 @@ import type { Payer } from './machine/quotas.ts';
 import type { Scope } from './scope.ts';
 import { toOwnName } from '../../base/tenant-names.ts';
 
+/** Marks a dead letter of a rule that a replay has stored again. Its stream takes it beyond its limit. */
+export const replayedLetterHeader = 'dead-letter-replayed';
+
 /** Checks whether a bus topic is reserved, so that only nodes may write to it. */
 export function isSystemTopic(topic: string): boolean {
   // `isHistoryRecordTopic` covers the topics on which nodes report commands and alarms to a device history.

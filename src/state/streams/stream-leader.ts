@@ -1,6 +1,7 @@
 import { ByteWriter } from '../../base/bytes.ts';
 import { markAsMayHaveRun, ClusterError, readField } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
+import { replayedLetterHeader } from '../../cluster/access/system-names.ts';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.ts';
 import type { ReceivedRecord } from './machine/packed-records.ts';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.ts';
@@ -10,6 +11,7 @@ import { retentionOf } from './definition.ts';
 import { syncOf } from './replication-settings.ts';
 import type { LogGenerations } from './generations/log-generations.ts';
 import type { ReplicatedStorage } from './stream-context.ts';
+import { streamFillOf } from './stream-fill.ts';
 import type { AppendResult } from './stream-host.ts';
 import { NewestPerTopic } from './reading/newest-per-topic.ts';
 import { TopicHeads } from './reading/topic-heads.ts';
@@ -215,7 +217,7 @@ export class StreamLeader {
   write({ topic, head, value }: ReceivedRecord, timing?: WriteTiming): number {
     if (this.#rejectionError !== undefined) throw this.#rejectionError;
     // A gap record (`missed`), which marks a period of missing events, is written even if the stream is full.
-    if (head.missed === undefined) this.checkCapacity();
+    if (head.missed === undefined && !this.hasCapacity() && !this.#mayExceedLimit(head)) this.checkCapacity();
     this.#generations?.begin();
     const sequence = this.log.append(
       { topic, headers: 'bytes' in head ? head.bytes : headToBytes(head), value },
@@ -273,6 +275,16 @@ export class StreamLeader {
       this.#cachedSizeCheck = { first, end, hasCapacity: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
     }
     return this.#cachedSizeCheck.hasCapacity;
+  }
+
+  /**
+   * The replay of a rule stores a dead letter again before it deletes the old one, so that must work in a full stream.
+   * Twice the limit has room for all of them, and bounds a stream whose old letters are not deleted.
+   */
+  #mayExceedLimit(head: ReceivedRecord['head']): boolean {
+    if (!this.name.endsWith('.dead')) return false;
+    const decoded = 'bytes' in head ? readRecordHead(head.bytes, 0, head.bytes.length) : head;
+    return decoded?.headers[replayedLetterHeader] !== undefined && streamFillOf(this.log, this.definition) < 2;
   }
 
   /** The local log. The indexes read it because they must include unconfirmed records. */

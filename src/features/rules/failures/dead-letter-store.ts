@@ -1,3 +1,4 @@
+import { replayedLetterHeader } from '../../../cluster/access/system-names.ts';
 import { toClusterTopic } from '../../../cluster/access/tenant-bus.ts';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
 import { readField } from '../../../base/errors.ts';
@@ -42,7 +43,7 @@ export class DeadLetterStream implements DeadLetterStore {
     this.#tenant = findTenant(rule);
   }
 
-  async append({ letter, step, reason }: ExplainedLetter, id: string): Promise<void> {
+  async append({ letter, step, reason, isReplayed = false }: ExplainedLetter, id: string): Promise<void> {
     const tenant = this.#tenant;
     // The output of a timer has no topic.
     const topic = letter.event?.topic === undefined || letter.event.topic === '' ? `/${this.name}` : letter.event.topic;
@@ -50,7 +51,11 @@ export class DeadLetterStream implements DeadLetterStore {
     const options = {
       id,
       topic: tenant === undefined ? topic : toClusterTopic(tenant, topic),
-      headers: { [reasonHeader]: shown.slice(0, reasonLengthMax).toWellFormed(), [stepHeader]: step },
+      headers: {
+        [reasonHeader]: shown.slice(0, reasonLengthMax).toWellFormed(),
+        [stepHeader]: step,
+        ...(isReplayed && { [replayedLetterHeader]: 'true' }),
+      },
     };
     const opening = this.#openOrCreate();
     try {

@@ -55,7 +55,7 @@ export class DeadLetterWriter {
 
   /** Stores a letter that a replay has not completed. Rejects if the stream does not take it. */
   keepAgain(letter: ExplainedLetter): Promise<void> {
-    return this.#write(letter, this.#createId());
+    return this.#write({ ...letter, isReplayed: true }, this.#createId());
   }
 
   whenIdle(): Promise<unknown> {
@@ -73,7 +73,7 @@ export class DeadLetterWriter {
       if (!isBadMessage(error)) throw error;
       const { action, failedMs } = explained.letter;
       const reason = `its event cannot be stored (${errorText(error)}): ${explained.reason}`;
-      await this.#store.append({ letter: { action, failedMs }, step: explained.step, reason }, id);
+      await this.#store.append({ ...explained, letter: { action, failedMs }, reason }, id);
     }
   }
 

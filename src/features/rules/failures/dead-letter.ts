@@ -28,12 +28,14 @@ export interface Notice {
   readonly to?: readonly string[] | undefined;
 }
 
-/** A dead letter, with the two fields that are headers of its record. */
+/** A dead letter, with the fields that are headers of its record. */
 export interface ExplainedLetter {
   readonly letter: DeadLetter;
   /** The name or the path of the failed step. */
   readonly step: string;
   readonly reason: string;
+  /** True if it replaces a letter that a replay is about to delete. A full stream takes it too. */
+  readonly isReplayed?: boolean;
 }
 
 /** The dead-letter stream of one rule. */

@@ -118,6 +118,30 @@ describe('the dead letters of a rule', () => {
     assert.deepEqual([site.bodies, (await site.counters())['pending']], [['2'], 0]);
   });
 
+  it('are replayed from a full stream, also if some fail again while further ones wait for space', async () => {
+    const retention = { events: 40, untilAcknowledged: true };
+    await site.plant.settle(site.node.streams.define('rule.r.dead', { retention, whenFull: 'refuse' }));
+    await site.apply(post('x'));
+    site.respond = () => 400;
+    const values = Array.from({ length: 42 }, (_, index) => String(index));
+    for (const value of values) await site.send('x', Number(value), 100);
+    assert.deepEqual(await site.replay(), { ...none, failed: 40 });
+    site.respond = ({ body }) => (body === '0' ? 400 : 200);
+    assert.deepEqual(await site.replay(), { ...none, replayed: 39, failed: 1 });
+    assert.deepEqual(await site.replay(), { ...none, replayed: 2, failed: 1 });
+    assert.deepEqual(site.bodies.toSorted(), values.slice(1).toSorted());
+  });
+
+  it('fill at most twice the limit of their stream if a replay cannot delete them', async () => {
+    await site.plant.settle(site.node.streams.define('rule.r.dead', { retention: { events: 1 }, whenFull: 'refuse' }));
+    await site.apply(post('x'));
+    site.respond = () => 400;
+    await site.send('x', 1);
+    assert.deepEqual(await site.replay(), { ...none, failed: 1 });
+    await assert.rejects(site.replay(), { code: 'disk-full' });
+    assert.equal((await site.letters()).length, 2);
+  });
+
   it('include a notification that its queue has given up', async () => {
     await site.apply("notify: { webhook: 'http://erp.test/chat', text: 'got {value}' }");
     site.respond = () => 503;
