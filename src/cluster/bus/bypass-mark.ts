@@ -1,8 +1,8 @@
 /**
  * The *mark*: a header with which the publishing node makes other nodes skip some of their subscriptions for one event.
- * With replication, a device report is delivered to the streams that record it by separate calls, which are retried
- * until it is stored. The report is also published for ordinary subscribers. The streams subscribe to the bus too, and
- * would get it twice without the mark.
+ * In a cluster with data, a device report is delivered to the streams that record it by separate calls, which are
+ * retried until it is stored. The report is also published for ordinary subscribers. The streams subscribe to the bus
+ * too, and would get it twice without the mark.
  */
 import { hashText } from '../../base/hash.ts';
 

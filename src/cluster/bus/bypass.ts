@@ -2,10 +2,10 @@
  * Lets a publisher make the bus skip, or *bypass*, some subscriptions and groups for one event.
  *
  * The bus can lose events, but an acknowledged device report must reach its *sinks*: the streams, rules and bridges
- * that select its topic. With replication, `SinkPublisher` therefore delivers the report to each sink itself, with
- * retries, and publishes it on the bus for everyone else. Sinks also subscribe to the bus, so without the bypass they
- * would get the report twice. Groups are skipped through `exceptGroups`, and subscriptions through the *mark*, a header
- * that lists their ids.
+ * that select its topic. `SinkPublisher` therefore delivers the report to each sink itself, with retries, and publishes
+ * it on the bus for everyone else. Sinks also subscribe to the bus, so without the bypass they would get the report
+ * twice. Groups are skipped through `exceptGroups`, and subscriptions through the *mark*, a header that lists
+ * their ids.
  */
 import type {
   BusAudience,

@@ -48,9 +48,9 @@ export class OpenStep implements Live<OpenStep> {
 
 /**
  * Tracks the outputs that the actions of a rule send to streams, bridges and other rules for one message, until those
- * have stored them. With replication, a report must not be acknowledged, nor a stored output deleted, while its results
- * could still be lost with this node. The code that runs the actions therefore attaches a tracker to the message, and
- * awaits `whenStored`.
+ * have stored them. A report must not be acknowledged, nor a stored output deleted, while its results could still be
+ * lost with this node. The code that runs the actions therefore attaches a tracker to the message, and awaits
+ * `whenStored`.
  *
  * The steps of the rule do not wait for that themselves, so an unavailable stream does not delay an alarm.
  */

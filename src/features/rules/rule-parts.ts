@@ -51,17 +51,17 @@ export type Tenancy =
   | { readonly kind: 'operator'; readonly queue: EventGate };
 
 /** How the rule takes part in the acknowledgement of a report. */
-export type Replication =
+export type Durability =
   /** The rule runs on a bus without a node, so it receives no acknowledged events. */
   | { readonly kind: 'standalone' }
   /**
    * This node has no data directory. The rule accepts acknowledged events, but
    * only publishes its outputs.
    */
-  | { readonly kind: 'unreplicated'; readonly sink: RuleSink }
+  | { readonly kind: 'diskless'; readonly sink: RuleSink }
   /** An output is not finished until the streams, bridges and rules that receive it have stored it. */
   | {
-      readonly kind: 'replicated';
+      readonly kind: 'durable';
       readonly sink: RuleSink;
       readonly createOutputs: (openSteps?: LiveList<OpenStep>) => OutputTracker;
     };
@@ -88,7 +88,7 @@ export interface RuleParts {
   readonly deps: RuleRunnerDeps;
   readonly options: RunnerSettings;
   readonly tenancy: Tenancy;
-  readonly replication: Replication;
+  readonly durability: Durability;
   readonly monitor: RuleMonitor;
   /** Queues the rule's notifications, and passes its alarm changes to the receivers (mail, webhook or chat). */
   readonly messages: RuleMessages;
@@ -125,7 +125,7 @@ export function partsToKeyedDeps(
   parts: RuleParts,
   cluster: RuleCluster | undefined,
 ): Omit<KeyedRuleDeps, 'joins' | 'run'> {
-  const { deps, tenancy, replication } = parts;
+  const { deps, tenancy, durability } = parts;
   const { codec, heapLimitBytes } = ruleHostOf(parts);
   return {
     ...parts.options,
@@ -135,7 +135,7 @@ export function partsToKeyedDeps(
     capacity: heapToCapacity(heapLimitBytes),
     cluster,
     hasWaitingRequest: () => tenantRequestsOf(deps.clock).hasWaiting(parts.cancel),
-    createOutputs: replication.kind === 'replicated' ? replication.createOutputs : undefined,
+    createOutputs: durability.kind === 'durable' ? durability.createOutputs : undefined,
     ...(tenancy.kind === 'tenant'
       ? { quota: tenancy.quota }
       : { scheduler: tenancy.queue.scheduler, outputScheduler: tenancy.queue.outputScheduler }),

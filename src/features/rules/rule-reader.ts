@@ -63,7 +63,7 @@ export interface CompiledRule extends RuleStages {
   readonly filters: readonly CreateNode[];
   /**
    * True if a filter or an action can wait for something other than the storage of its output, such as an HTTP
-   * response. With replication, such a rule must store an event before acknowledging it, or a crash would lose the
+   * response. On a data node, such a rule must store an event before acknowledging it, or a crash would lose the
    * remaining work.
    */
   readonly mayWait: boolean;

@@ -29,7 +29,7 @@ export interface RuleRunnerDeps {
    * True if the node has no data directory. Its rules accept acknowledged reports, but store
    * nothing extra for them.
    */
-  readonly isUnreplicated?: boolean;
+  readonly isDiskless?: boolean;
 }
 
 /** How rules run. */
@@ -65,8 +65,8 @@ export interface RuleStats {
   readonly lastError: RuleFailure | undefined;
   readonly paused: boolean;
   /**
-   * The number of keys, active alarms and outputs with unfinished actions that a stateful rule has on this node. With
-   * replication, a rule with asynchronous steps has it too.
+   * The number of keys, active alarms and outputs with unfinished actions that a stateful rule has on this node. On a
+   * data node, a rule with asynchronous steps has it too.
    */
   readonly state: { readonly keys: number; readonly alarms: number; readonly pending: number } | undefined;
   /** A notice that is set if the last change of the rule has reset its state. */

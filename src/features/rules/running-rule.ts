@@ -20,7 +20,7 @@ import { RuleMonitor } from './rule-monitor.ts';
 import {
   findQuota,
   ruleHostOf,
-  type Replication,
+  type Durability,
   type RuleParts,
   type RuleVersion,
   type Tenancy,
@@ -69,7 +69,7 @@ type YieldedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | u
  * ## Three independent modes
  *
  * - `Tenancy`: a tenant's rule runs within a quota, while long work of the operator's rule yields. It never changes.
- * - `Replication`: what an acknowledgement waits for. It never changes.
+ * - `Durability`: what an acknowledgement waits for. It never changes.
  * - `Processor`: stateless or stateful. A new version can change it.
  *
  * ## The stages of an event, and where it can wait
@@ -149,7 +149,7 @@ export class RunningRule {
       deps,
       options,
       tenancy: this.#createTenancy(deps.clock, quota),
-      replication: this.#createReplication(deps, quota),
+      durability: this.#createDurability(deps, quota),
       monitor: this.monitor,
       messages: this.messages,
       alarmEnds: new AlarmEnds(deps, this.monitor, (alarms) => void this.messages.announce(alarms)),
@@ -179,7 +179,7 @@ export class RunningRule {
    * version keeps running.
    */
   async run(next: CompiledRule): Promise<void> {
-    const { deps, options, tenancy, replication } = this.#parts;
+    const { deps, options, tenancy, durability } = this.#parts;
     for (const warning of next.findWarnings()) {
       deps.logger.warn('a rule is doubtful', { file: next.file, doubt: warning });
     }
@@ -193,8 +193,8 @@ export class RunningRule {
     if (!hasSameTopics(this.rule, next) && tenancy.queue.isBusy) await tenancy.queue.drain(options.drainMs);
     await this.#switchTo(next, actions, joins, cluster);
     await this.messages.use(notifySteps);
-    if (replication.kind === 'standalone') return;
-    await replication.sink.use(
+    if (durability.kind === 'standalone') return;
+    await durability.sink.use(
       next,
       this.#listKeyedStores().map(({ role }) => role),
     );
@@ -222,10 +222,10 @@ export class RunningRule {
 
   /** Stops receiving events. `stop` calls it again, because a `run` that was in progress may have subscribed since. */
   unsubscribe(reason: string | undefined): void {
-    const { replication } = this.#parts;
+    const { durability } = this.#parts;
     if (this.#processor.kind === 'stateful') this.#processor.stopFeeds();
-    if (replication.kind !== 'standalone') {
-      this.#sinkStopped = Promise.all([this.#sinkStopped, replication.sink.stop(reason)]);
+    if (durability.kind !== 'standalone') {
+      this.#sinkStopped = Promise.all([this.#sinkStopped, durability.sink.stop(reason)]);
     }
     for (const subscription of this.#subscriptions.values()) subscription.stop();
   }
@@ -280,8 +280,8 @@ export class RunningRule {
   }
 
   get #sink(): RuleSink | undefined {
-    const { replication } = this.#parts;
-    return replication.kind === 'standalone' ? undefined : replication.sink;
+    const { durability } = this.#parts;
+    return durability.kind === 'standalone' ? undefined : durability.sink;
   }
 
   get #isSuspended(): boolean {
@@ -429,7 +429,7 @@ export class RunningRule {
     return { kind: 'tenant', quota, queue, openEvents: new OpenEvents(clock, quota) };
   }
 
-  #createReplication({ sinks, clock, isUnreplicated }: RuleRunnerDeps, quota: TenantQuota | undefined): Replication {
+  #createDurability({ sinks, clock, isDiskless }: RuleRunnerDeps, quota: TenantQuota | undefined): Durability {
     if (sinks === undefined) return { kind: 'standalone' };
     const sink = new RuleSink(
       { sinks, clock, monitor: this.monitor },
@@ -437,11 +437,10 @@ export class RunningRule {
       this.#receive,
       quota?.idTables.create(clock),
     );
-    // Without replication, the rule still accepts acknowledged events from nodes that have it.
-    if (isUnreplicated === true) return { kind: 'unreplicated', sink };
+    if (isDiskless === true) return { kind: 'diskless', sink };
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     const deps = { sinks, clock, cancel: this.#cancel, tenant: quota?.budget.tenant, refused };
-    return { kind: 'replicated', sink, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
+    return { kind: 'durable', sink, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
   }
 
   #openProcessor(next: CompiledRule, cluster: RuleCluster | undefined): Processor {

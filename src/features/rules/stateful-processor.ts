@@ -71,10 +71,10 @@ export class StatefulProcessor {
   }
 
   #joinPlacement({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule {
-    const { replication, alarmEnds, version, attributes } = this.#parts;
+    const { durability, alarmEnds, version, attributes } = this.#parts;
     const host = ruleHostOf(this.#parts);
     const { name, strict = 'default' } = must(role, 'the role of a rule with state');
-    const sink = replication.kind === 'standalone' ? undefined : replication.sink;
+    const sink = durability.kind === 'standalone' ? undefined : durability.sink;
     // Slots can be loaded before the constructor of `KeyedRule` has returned.
     const joined: { keyed?: KeyedRule } = {};
     const isStrict = (): boolean => joined.keyed?.isStrict ?? strict !== false;

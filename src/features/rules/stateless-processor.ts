@@ -20,10 +20,10 @@ import { StoredEvents } from './state/stored-events.ts';
  * A plain event comes from the bus and nobody waits for it, so its actions simply run. An acknowledged event has a
  * sender, such as a device, that waits for the result and retries. The acknowledgement may be sent:
  *
- * - without replication: as soon as the actions have started.
- * - with replication, if all actions send synchronously (`to`, `stream`, `bridge`): when their targets have stored the
+ * - on a node without a data directory: as soon as the actions have started.
+ * - on a data node, if all actions send synchronously (`to`, `stream`, `bridge`): when their targets have stored the
  *   outputs. The rule stores nothing, because the sender retries if this node dies first.
- * - with replication, if an action can wait (`http`, `delay`): when the replicas have the event itself (see
+ * - on a data node, if an action can wait (`http`, `delay`): when the replicas have the event itself (see
  *   `StoredEvents`). The actions run afterwards, because they may take longer than a device waits.
  *
  * A rule has this processor for its whole lifetime. Running actions and stored events still need it after a change to a
@@ -69,7 +69,7 @@ export class StatelessProcessor {
    * stateless.
    */
   storesEvents({ role, mayWait }: CompiledRule): boolean {
-    return this.#parts.replication.kind === 'replicated' && role === undefined && mayWait;
+    return this.#parts.durability.kind === 'durable' && role === undefined && mayWait;
   }
 
   /** Opens the replicated store, if the next version is the first that stores events. */
@@ -111,12 +111,12 @@ export class StatelessProcessor {
    * Completes when the event may be acknowledged. After an error, such as `overloaded`, the sender still has the event.
    */
   runAcknowledged(event: RuleEvent, id: string): Promise<void> | undefined {
-    const { replication } = this.#parts;
+    const { durability } = this.#parts;
     const { rule } = this.#parts.version();
     if (this.storesEvents(rule)) return this.#storedEvents?.add(event, `${rule.name}/${id}`);
     this.#checkCapacity(event);
-    if (replication.kind !== 'replicated') return void this.runPlain(event);
-    return this.#runAndAwaitOutputs({ ...event, id: `${rule.name}/${id}` }, replication.createOutputs(this.#openSteps));
+    if (durability.kind !== 'durable') return void this.runPlain(event);
+    return this.#runAndAwaitOutputs({ ...event, id: `${rule.name}/${id}` }, durability.createOutputs(this.#openSteps));
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
  * Paces the retries of the `stream` and `bridge` steps of rules, which send a message to a stream or to another system.
- * With replication, `OutputTracker` retries such a step until its target has stored the output, and waits here between
+ * `OutputTracker` retries such a step until its target has stored the output, and waits here between
  * attempts. Meanwhile the device report that triggered the rule waits too.
  *
  * In this file, *step* means one execution of a step, for one message. All rules of a node share one queue per target.

@@ -326,7 +326,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   nodesOf(id: string): readonly string[] {
-    return this.#list.replicatedEntriesOf(id).flatMap(({ node }) => node ?? []);
+    return this.#list.dataNodeEntriesOf(id).flatMap(({ node }) => node ?? []);
   }
 
   /** Like `nodesOf`, but including the nodes without a data directory. */

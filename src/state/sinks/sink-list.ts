@@ -168,7 +168,7 @@ export class SinkList {
   }
 
   /** The entries of one sink on nodes with a data directory, the newest last. */
-  replicatedEntriesOf(id: string): readonly SinkEntry[] {
+  dataNodeEntriesOf(id: string): readonly SinkEntry[] {
     return this.runningEntriesOf(id).filter(({ isPlain }) => !isPlain);
   }
 

@@ -247,7 +247,7 @@ export class SinkSender {
   }
 
   #allowsPlain(id: string): boolean {
-    return this.#deps.list.replicatedEntriesOf(id).length === 0;
+    return this.#deps.list.dataNodeEntriesOf(id).length === 0;
   }
 
   #callNode(node: string, id: string, event: SinkEvent): Promise<unknown> {

@@ -171,9 +171,9 @@ export class RunningFlow implements FlowFailures {
   }
 }
 
-/** Returns a tracker for work that no stored event stands behind, or `undefined` in a cluster without data. */
-export function createTracker({ replication }: RuleParts): OutputTracker | undefined {
-  return replication.kind === 'replicated' ? replication.createOutputs() : undefined;
+/** Returns a tracker for work that no stored event stands behind, or `undefined` on a node without data. */
+export function createTracker({ durability }: RuleParts): OutputTracker | undefined {
+  return durability.kind === 'durable' ? durability.createOutputs() : undefined;
 }
 
 function ignore(): void {

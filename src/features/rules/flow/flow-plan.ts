@@ -69,8 +69,7 @@ export type StepWork =
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
 
 /**
- * How long a step waits. With replication, the event that caused the step is acknowledged to its sender only when its
- * outputs are stored.
+ * How long a step waits. The event that caused the step is acknowledged to its sender only when its outputs are stored.
  *
  * - `none`: the step completes synchronously.
  * - `kept`: the step waits until a stream or bridge has stored its output. The acknowledgement waits for that too.

@@ -37,7 +37,7 @@ export interface OutboxDeps extends Pick<BacklogOutputsDeps, 'expired'> {
   readonly concurrencyMax: number;
   /** Runs the actions for an output. Never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
-  /** Set with replication: the record of an output then stays until everything that its actions sent is stored. */
+  /** Set on a data node: the record of an output then stays until everything that its actions sent is stored. */
   readonly createOutputs?: (() => OutputTracker) | undefined;
   /** No output starts while this returns true. */
   readonly isHeld?: (() => boolean) | undefined;
@@ -100,7 +100,7 @@ const pendingBytesMax = 128 * 1024 * 1024;
  *    be lost.
  * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and CPU budget. Beyond
  *    `capacity.decodedBytes` it waits encoded.
- * 3. Running (`#startActions`): its actions run. With replication it then waits until their targets have stored what
+ * 3. Running (`#startActions`): its actions run. On a data node it then waits until their targets have stored what
  *    they sent.
  * 4. Ended (`#finish`): its own work is done, but it waits until the earlier outputs of its key have ended too.
  * 5. Finished: it and all earlier outputs of its key have ended. It no longer counts against the capacity, and the

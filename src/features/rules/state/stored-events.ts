@@ -4,8 +4,8 @@ import { KeyedRule, type KeyedRuleDeps } from './keyed-rule.ts';
 import { RuleJoins } from './rule-joins.ts';
 
 /**
- * Lets a stateless rule acknowledge an event before its actions have run, without losing it in a crash. If replication
- * is on, the event is stored until its steps have completed.
+ * Lets a stateless rule acknowledge an event before its actions have run, without losing it in a crash. On a data
+ * node, the event is stored until its steps have completed.
  *
  * The storage is that of stateful rules, `KeyedRule`, which spreads keys over *slots* that each have one owner node. An
  * event goes into a slot of the node that received it, so its steps run where the rule's `placement` says. After a

@@ -42,7 +42,7 @@ export const bridge: RuleStep<Target> = {
 /**
  * Creates a step that builds an event with `outputOf` and passes it to `send`.
  *
- * A rule that must not lose its outputs, for example with replication, attaches an `OutputTracker` to the message. The
+ * A rule that must not lose its outputs, as for an acknowledged report, attaches an `OutputTracker` to the message. The
  * tracker repeats the send until the stream or bridge has stored the event. `mustStore` is true for such a message.
  */
 function createQueueStep(
