@@ -55,13 +55,12 @@ export type Durability =
   /** The rule runs on a bus without a node, so it receives no acknowledged events. */
   | { readonly kind: 'standalone' }
   /**
-   * This node has no data directory. The rule accepts acknowledged events, but
-   * only publishes its outputs.
+   * - `durable`: an output is not finished until the streams, bridges and rules that receive it have stored it.
+   * - `diskless`: this node has no data directory, and gets acknowledged events only if the cluster has one. Only a
+   *   stateless rule tracks outputs, and only those that it sends immediately for such an event.
    */
-  | { readonly kind: 'diskless'; readonly sink: RuleSink }
-  /** An output is not finished until the streams, bridges and rules that receive it have stored it. */
   | {
-      readonly kind: 'durable';
+      readonly kind: 'durable' | 'diskless';
       readonly sink: RuleSink;
       readonly createOutputs: (openSteps?: LiveList<OpenStep>) => OutputTracker;
     };

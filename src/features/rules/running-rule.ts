@@ -437,10 +437,10 @@ export class RunningRule {
       this.#receive,
       quota?.idTables.create(clock),
     );
-    if (isDiskless === true) return { kind: 'diskless', sink };
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     const deps = { sinks, clock, cancel: this.#cancel, tenant: quota?.budget.tenant, refused };
-    return { kind: 'durable', sink, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
+    const kind = isDiskless === true ? 'diskless' : 'durable';
+    return { kind, sink, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
   }
 
   #openProcessor(next: CompiledRule, cluster: RuleCluster | undefined): Processor {

@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
+import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.ts';
+import type { ClusterNode } from '../../../src/node/cluster-node.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
+
+const http = "http: { url: 'http://erp.test/x' }";
+
+describe('a node without data, in a cluster with data', () => {
+  let cluster: SimCluster;
+  let dataNode: ClusterNode;
+  let worker: ClusterNode;
+
+  beforeEach(async () => {
+    cluster = new SimCluster(1, ['a', 'w']);
+    dataNode = await cluster.settle(cluster.start('a', withReplication(['a'])));
+    worker = await cluster.settle(cluster.start('w'));
+    actionServicesOf(worker).fetch = async () => ({ status: 503, body: 'no' });
+    await cluster.pass(1000);
+  });
+
+  for (const actions of ['stream: out', `stream: out, ${http}`]) {
+    it(`acknowledges a report only when the stream has the output of its rule: ${actions}`, async () => {
+      const retention = { events: 1, untilAcknowledged: true };
+      const out = await cluster.settle(dataNode.streams.define('out', { retention, whenFull: 'refuse' }));
+      await startRule(worker, actions);
+      assert.equal(await report(1), 'kept');
+      assert.equal(await report(2), 'retry');
+      await cluster.settle(out.consumer('reader').acknowledge(1));
+      await cluster.pass(5000);
+      assert.deepEqual(await readValues('out'), [2]);
+    });
+  }
+
+  it('acknowledges reports while earlier ones wait for a server that is down', async () => {
+    await startRule(worker, `stream: out, ${http}`);
+    await cluster.settle(dataNode.streams.define('out', {}));
+    for (const value of [1, 2]) {
+      assert.equal(await report(value), 'kept');
+      await cluster.pass(1000);
+    }
+    assert.deepEqual(await readValues('out'), [1, 2]);
+  });
+
+  it('turns an action that waits for a retry into a dead letter when its rule stops', async () => {
+    const started = await startRule(worker, http);
+    assert.equal(await report(1), 'kept');
+    await cluster.pass(1000);
+    await cluster.settle(started.stop());
+    assert.partialDeepStrictEqual(await readValues('rule.r.dead'), [{ action: 'http', event: { value: 1 } }]);
+  });
+
+  async function startRule(node: ClusterNode, actions: string): Promise<StartedRunner> {
+    const rules = yamlToRules(`{ name: r, from: /in, ${actions} }`, node.parts.clock);
+    const started = await cluster.settle(startRunner(node, rules));
+    await cluster.pass(3000);
+    return started;
+  }
+
+  async function report(value: number): Promise<string> {
+    return (await cluster.settle(nodeSinksOf(dataNode).keep('/in', value))).kind;
+  }
+
+  async function readValues(name: string): Promise<readonly unknown[]> {
+    const stream = await cluster.settle(dataNode.streams.open(name));
+    return cluster.settle(Array.fromAsync(stream.read({ untilNow: true }), ({ value }) => value));
+  }
+});
