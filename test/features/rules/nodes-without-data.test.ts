@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
 import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.ts';
+import { pauseRule, resumeRule } from '../../../src/features/rules/node-rules.ts';
 import type { ClusterNode } from '../../../src/node/cluster-node.ts';
 import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
@@ -50,6 +51,18 @@ describe('a node without data, in a cluster with data', () => {
     await cluster.pass(1000);
     await cluster.settle(started.stop());
     assert.partialDeepStrictEqual(await readValues('rule.r.dead'), [{ action: 'http', event: { value: 1 } }]);
+  });
+
+  it('discards the backlog of a rule that it does not run', async () => {
+    const outputs: unknown[] = [];
+    dataNode.bus.subscribe('/out', ({ value }) => void outputs.push(value));
+    await startRule(dataNode, 'to: /out');
+    await cluster.settle(pauseRule(worker, 'r'));
+    assert.equal(await report(1), 'kept');
+    await cluster.settle(resumeRule(worker, 'r', { discard: true }));
+    assert.equal(await report(2), 'kept');
+    await cluster.until(() => outputs.includes(2));
+    assert.deepEqual(outputs, [2]);
   });
 
   async function startRule(node: ClusterNode, actions: string): Promise<StartedRunner> {

@@ -122,7 +122,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
 });
 
 const responseMsMax = 3000;
-const replayMsMax = 8000;
+const relayMsMax = 8000;
 const dryRunMsMax = 8000;
 const dryRunEventsMax = 1000;
 const activityMax = 5000;
@@ -196,7 +196,9 @@ export async function pauseAll(
   if (discard) {
     if (paused) throw new ClusterError('invalid-options', 'discard belongs to a resume: give paused: false');
     // Delete nothing for a request that fails because no node runs the rule.
-    await gatherInfo(node, { name });
+    const { nodes } = await gatherInfo(node, { name });
+    // A node that does not run the rule may not have started its sinks and streams, and would find no backlog.
+    if (!nodes.includes(node.name)) return node.rpc.client(ruleContract).pause(request, toFirstNode(nodes));
     await nodeSinksOf(node).findBacklog(`rule ${name}`)?.discard();
   }
   const { responses: answers, missing } = await callAll(node, (options) =>
@@ -209,8 +211,12 @@ export async function pauseAll(
 /** Replays the dead letters of a rule on the first of its nodes, which refuses a second replay meanwhile. */
 export async function replayInCluster(node: HostNode, name: string, commands: boolean): Promise<RuleReplay> {
   const { nodes } = await gatherInfo(node, { name });
-  const options = { node: must(nodes[0], 'a node of a rule'), timeoutMs: replayMsMax };
-  return node.rpc.client(ruleContract).replay({ name, commands, here: true }, options);
+  return node.rpc.client(ruleContract).replay({ name, commands, here: true }, toFirstNode(nodes));
+}
+
+/** Returns the options of a call that is relayed to the first node of a rule. */
+function toFirstNode(nodes: readonly string[]): { readonly node: string; readonly timeoutMs: number } {
+  return { node: must(nodes[0], 'a node of a rule'), timeoutMs: relayMsMax };
 }
 
 /** Adds one node's row of a rule to the sum over all nodes. */
