@@ -3,10 +3,12 @@ import { type Links, traitPrefix } from '../../cluster/link/api.ts';
 import { dataDirectoryCapability } from '../../host/member-traits.ts';
 import { durableTraitFor040, isPeerOf040 } from '../../host/upgrade-from-0.4.ts';
 import type { NodeRegistry } from '../registry/api/voters.ts';
+import type { ClusterData } from '../sinks/api/cluster-data.ts';
 
 export interface ClusterSetupDeps {
   readonly links: Links;
   readonly registry: Pick<NodeRegistry, 'isPresent' | 'whenPresent' | 'voters'>;
+  readonly clusterData: Pick<ClusterData, 'state' | 'listen'>;
   readonly hasData: boolean;
   /** True if this node is set up to be the only voter. */
   readonly isOwnVoter: boolean;
@@ -28,32 +30,33 @@ export const missingRegistryRemedy =
  */
 export class ClusterSetup {
   readonly #deps: ClusterSetupDeps;
-  /** Stays true once it is set, because a data node that is gone looks like one that restarts. */
-  #hasDataNodes: boolean;
-  #hasSeenAnyDisk: boolean;
+  /** True once a peer with a data directory was linked, even one of 0.4.0 or one that is still starting. */
+  #hasSeenAnyDisk = false;
   /** The linked data nodes of 0.4.0, and whether each has the option `copies`. */
   #dataNodesOf040: ReadonlyMap<string, boolean> = new Map();
 
   constructor(deps: ClusterSetupDeps) {
     this.#deps = deps;
-    this.#hasDataNodes = this.#hasSeenAnyDisk = deps.hasData;
     this.#readLinks();
   }
 
-  /** True if the cluster has a node that stores replicas for nodes without a data directory. */
+  /**
+   * True if the cluster has a node that stores replicas for nodes without a data directory. A link alone does not show
+   * that, because the start of the peer may still be refused.
+   */
   get hasDataNodes(): boolean {
-    return this.#hasDataNodes;
+    return this.#deps.clusterData.state === 'present';
   }
 
   /** True if no node has a data directory, so that all records end with the processes that hold them. */
   get isMemoryOnly(): boolean {
-    return !this.#hasSeenAnyDisk;
+    return !this.#hasSeenAnyDisk && !this.hasDataNodes;
   }
 
   /** True if a role that is strict by default has to wait for a registry. */
   get missesRegistry(): boolean {
     const { isStrictByDefault, isReachable, registry } = this.#deps;
-    return isStrictByDefault && isReachable && !registry.isPresent && !this.#hasDataNodes;
+    return isStrictByDefault && isReachable && !registry.isPresent && !this.hasDataNodes;
   }
 
   /** True if it would wait in vain, because nothing leads to another node. */
@@ -69,13 +72,13 @@ export class ClusterSetup {
   requestsStrict(isStrict: boolean, hasOtherNodes: boolean): boolean {
     const { isStrictByDefault, registry, hasData, isOwnVoter, links } = this.#deps;
     if (!isStrictByDefault || isStrict) return isStrictByDefault;
-    if (!registry.isPresent && !this.#hasDataNodes) return false;
+    if (!registry.isPresent && !this.hasDataNodes) return false;
     // The voters may have no majority until the data nodes of 0.4.0 without the option `copies` are upgraded.
     if ([...this.#dataNodesOf040.values()].includes(false)) return false;
     // A new voter has no list of voters until it has founded the registry.
     const { length } = registry.voters;
     const isOnlyVoter = length === 1 || (length === 0 && isOwnVoter && links.links().length === 0);
-    return hasOtherNodes || !isOnlyVoter || (!hasData && this.#hasDataNodes);
+    return hasOtherNodes || !isOnlyVoter || (!hasData && this.hasDataNodes);
   }
 
   /**
@@ -92,18 +95,20 @@ export class ClusterSetup {
   /** Calls the listener when the registry appears, or the data nodes change. */
   listen(listener: () => void): Unlisten {
     let isListening = true;
-    const { registry, links } = this.#deps;
+    const { registry, links, clusterData } = this.#deps;
     if (!registry.isPresent) registry.whenPresent(() => (isListening ? listener() : undefined));
-    const unlisten = links.listen(() => (this.#readLinks() ? listener() : undefined));
+    const unlistenLinks = links.listen(() => (this.#readLinks() ? listener() : undefined));
+    const unlistenData = clusterData.listen(listener);
     return () => {
       isListening = false;
-      unlisten();
+      unlistenLinks();
+      unlistenData();
     };
   }
 
   /** Returns true if something has changed. */
   #readLinks(): boolean {
-    const describe = (): string => [this.#hasDataNodes, this.#hasSeenAnyDisk, ...this.#dataNodesOf040.keys()].join();
+    const describe = (): string => [this.#hasSeenAnyDisk, ...this.#dataNodesOf040.keys()].join();
     const before = describe();
     const of040 = new Map<string, boolean>();
     for (const { peer } of this.#deps.links.links()) {
@@ -111,7 +116,7 @@ export class ClusterSetup {
       this.#hasSeenAnyDisk = true;
       if (isPeerOf040(peer.capabilities)) {
         of040.set(peer.name, peer.capabilities.has(`${traitPrefix}${durableTraitFor040}`));
-      } else this.#hasDataNodes = true;
+      }
     }
     this.#dataNodesOf040 = of040;
     return describe() !== before;

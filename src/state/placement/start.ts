@@ -12,6 +12,7 @@ import type { FeatureHost } from '../../host/feature.ts';
 import { findStoringMembers } from '../../host/member-traits.ts';
 import { ownVoterOf } from '../registry/api/voters.ts';
 import { registry } from '../registry/feature.ts';
+import { clusterDataOf } from '../sinks/api/cluster-data.ts';
 import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
 import { degradedNodesOf } from './api/degraded-nodes.ts';
 import { hasStoredRole } from './api/stored-roles.ts';
@@ -106,6 +107,7 @@ function readSetup(host: FeatureHost<PlacementHostOptions>): ClusterSetup {
     isOwnVoter: ownVoterOf(host).isOwnVoter || voters === 'self' || voters.join() === clusterParts.address,
     links: clusterParts.links,
     registry: host.api(registry),
+    clusterData: clusterDataOf(host),
     hasData: host.storage !== undefined,
     isStrictByDefault: options.strict,
     isReachable: !isLoopbackHost(options.host) && environment.isOneMachine !== true,

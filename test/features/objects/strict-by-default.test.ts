@@ -178,6 +178,16 @@ describe('objects without any option', () => {
       assert.deepEqual([await add('w1', 1), await isStrict('w1')], [[2], true]);
     });
 
+    it('keep serving on one machine after the start of a data node was refused', async () => {
+      sim.isOneMachine = true;
+      await startHosts(['w1']);
+      assert.deepEqual(await add('w1', 1), [1]);
+      const withoutVoters = { data: '/data', seeds: ['w1:7700'], registry: {} };
+      await assert.rejects(start(['a'], withoutVoters), /has found no voter/);
+      await sim.pass(10_000);
+      assert.deepEqual([await add('w1', 1), await isStrict('w1')], [[2], false]);
+    });
+
     it('wait for a node that is down, but not for records that have ended with their process', async () => {
       await start(['a'], { registry: { voters: ['a:7700'] } });
       await startHosts(['w1']);
