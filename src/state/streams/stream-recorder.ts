@@ -310,10 +310,9 @@ export class StreamRecorder {
     const sinceMs = this.#missedSinceMs;
     if (sinceMs === undefined) return;
     const missed = { sinceMs, untilMs: this.#parts.clock.wallMs() };
-    // If the stream is replicated, no device report was acknowledged during the gap, so the devices resend
-    // theirs. These headers tell readers that the gap hides no acknowledged report.
-    const headers = this.#leader.replicated !== undefined ? heldGapHeaders : {};
-    const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
+    // No device report was acknowledged during the gap, so the devices resend theirs. The headers tell readers that the
+    // gap hides no acknowledged report.
+    const head = { source: '', headers: heldGapHeaders, id: undefined, key: undefined, edge: undefined, missed };
     this.#leader.write({ topic: '', head, value: new Uint8Array(0) });
     this.#missedSinceMs = undefined;
     this.#parts.counts.gaps += 1;

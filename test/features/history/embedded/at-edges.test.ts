@@ -27,7 +27,7 @@ describe('an embedded history at an edge', () => {
     ]);
   });
 
-  it('makes its hub note that reports may be missing when it was not recording @slow', async () => {
+  it('makes its hub note when it was not recording @slow', async () => {
     const key = 'the secret key of the hall';
     const hub = await new LoneHistory().start({ accounts: { hall: { key } } });
     const { cluster } = hub;
@@ -38,6 +38,6 @@ describe('an embedded history at an edge', () => {
       await cluster.settle(cluster.stop('hall'));
       await cluster.pass(10_000);
     }
-    assert.match((await hub.notes()).join(), /reports may be missing/);
+    assert.match((await hub.notes()).join(), /the history did not record: .* but no acknowledged report/);
   });
 });

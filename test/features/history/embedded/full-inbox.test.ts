@@ -51,7 +51,7 @@ describe('the inbox of a history', () => {
     await history.cluster.pass(20_000);
     assert.deepEqual(await report(history, 70, 71), [70]);
     assert.deepEqual(await listStored(history), [...confirmed, 70]);
-    assert.match((await history.notes()).join(), /reports may be missing/);
+    assert.match((await history.notes()).join(), /the history did not record: .* but no acknowledged report/);
     assert.deepEqual(listConcerns(history), []);
   });
 

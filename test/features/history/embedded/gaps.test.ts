@@ -26,10 +26,15 @@ function makeSpace(history: LoneHistory): void {
   history.cluster.disk('a').faults.totalBytes = healthyDisk().totalBytes;
 }
 
-/** The minutes of the notes about missing reports. */
+/** The minutes of the notes about missing reports, with `held` if no acknowledged one is among them. */
 async function gapsOf(history: LoneHistory): Promise<readonly string[]> {
   const notes = await history.notes();
-  return notes.map((note) => note.replace(/^from \S+T(\S{5})\S+ to \S+T(\S{5})\S+ reports may be missing.*/, '$1-$2'));
+  return notes.map((note) =>
+    note
+      .replace(/^from \S+T(\S{5})\S+ to \S+T(\S{5})\S+/, '$1-$2')
+      .replace(/ reports may be missing.*/, '')
+      .replace(/the history did not record: .* but no acknowledged report.*/, 'held'),
+  );
 }
 
 describe('an embedded history on a full disk', () => {
@@ -41,7 +46,7 @@ describe('an embedded history on a full disk', () => {
     assert.deepEqual(await history.notes({ fromMs: 0, toMs: history.todayMs }), []);
     makeSpace(history);
     await history.cluster.pass(120_000);
-    assert.deepEqual(await gapsOf(history), ['12:02-12:03']);
+    assert.deepEqual(await gapsOf(history), ['12:02-12:03 held']);
   });
 
   for (const isCompacted of [false, true]) {
@@ -51,7 +56,7 @@ describe('an embedded history on a full disk', () => {
       assert.deepEqual(await gapsOf(history), ['12:01-12:03']);
       makeSpace(history);
       await history.cluster.pass(120_000);
-      assert.deepEqual(await gapsOf(history), ['12:01-12:03']);
+      assert.deepEqual(await gapsOf(history), ['12:01-12:03 held']);
     });
   }
 
@@ -83,6 +88,6 @@ describe('an embedded history on a full disk', () => {
     await history.cluster.settle(history.cluster.stop('a'));
     await history.start();
     // If the disk does not take the time of the stop, the gap begins with the last record.
-    assert.match((await gapsOf(history)).join(), /^12:0[12]-12:03$/);
+    assert.match((await gapsOf(history)).join(), /^12:0[12]-12:03 held$/);
   });
 });

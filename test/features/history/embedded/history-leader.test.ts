@@ -184,7 +184,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual(await totalOf(history), [1, 1, 0]);
     assert.match(
       (await history.notes())[0] ?? '',
-      /^from 2026-01-01T12:00:1\S+ to 2026-01-01T12:01:1\S+ reports may be missing/,
+      /^from 2026-01-01T12:00:1\S+ to 2026-01-01T12:01:1\S+ the history did not record: .* but no acknowledged report/,
     );
     assert.deepEqual(await history.notes({ fromMs: 0, toMs: history.todayMs }), []);
   });
