@@ -94,10 +94,11 @@ export interface PlacementRole {
   /**
    * Keeps the replicas of a stored role on nodes with a data directory, if the cluster has any. Other nodes can own
    * slots, but do not count as replicas. With `'recruited'`, data nodes that do not run the role join it to hold
-   * replicas. With `'joined'`, the module makes them join.
+   * replicas. With `'joined'`, the module makes them join. With `'optional'`, none may run the role, so a node without
+   * a data directory does not wait for one, and requests the mode that the data nodes of the role request.
    * @defaultValue every node of the role counts as a replica
    */
-  readonly onDataNodes?: 'recruited' | 'joined';
+  readonly onDataNodes?: 'recruited' | 'joined' | 'optional';
   /**
    * Runs a call on the node that owns its key. Calls to one key may run concurrently; ordering them is up to the
    * module. The returned changes are stored and confirmed before the caller gets the response.

@@ -144,7 +144,7 @@ export class HostedRole implements PlacedRole {
     });
     this.#store?.load(context);
     placementMachine.roles.set(this.name, this.#roleMachine);
-    const awaited = { storedPeers: this.#store?.members ?? [], dataNode: this.#isVolatile && !this.isStrict };
+    const awaited = { storedPeers: this.#store?.members ?? [], dataNode: this.#awaitsDataNode };
     this.#phases = new RolePhases(context, roleView, awaited, logger);
     const row = { slots: this.slots, copies: context.settings.copies, format, strict: this.isStrict };
     this.#ownRows = new OwnRows(
@@ -561,11 +561,27 @@ export class HostedRole implements PlacedRole {
 
   #requestsStrict(isStrict: boolean): boolean {
     const { view, setup } = this.#deps;
-    const { strict = false } = this.#definition;
+    const { strict = false, onDataNodes } = this.#definition;
+    if (onDataNodes === 'optional' && this.#isVolatile) return this.#doDataNodesRequestStrict(isStrict);
     if (!this.isCopyOnly) return strict === 'default' ? setup.requestsStrict(isStrict, view.nodes.size > 0) : strict;
     // A node that only holds replicas follows the nodes that run the role.
     const running = [...view.nodes.values()].filter(({ stance }) => stance.isCopyOnly !== true);
     return running.length === 0 ? isStrict : running.some(({ stance }) => stance.wantsStrict);
+  }
+
+  /**
+   * The role becomes strict only with two data nodes, because it could confirm nothing with one. It stays strict
+   * while they are down.
+   */
+  #doDataNodesRequestStrict(isStrict: boolean): boolean {
+    const dataNodes = [...this.#deps.view.nodes.values()].filter(({ stance }) => stance.isVolatile !== true);
+    const requestCount = dataNodes.filter(({ stance }) => stance.wantsStrict).length;
+    return isStrict ? requestCount > 0 || dataNodes.length === 0 : requestCount >= 2;
+  }
+
+  /** True if this node must wait for a data node to bring the stored records before it owns slots. */
+  get #awaitsDataNode(): boolean {
+    return this.#isVolatile && !this.isStrict && this.#definition.onDataNodes !== 'optional';
   }
 
   /** True if this node counts as no replica, because other nodes have data directories and it has none. */

@@ -38,7 +38,7 @@ import type { NodeNotices } from './node-notices.ts';
 import { type OfflineEvents, offlineMsMax } from './offline-events.ts';
 import type { RevokedSessions } from './revoked-sessions.ts';
 import { type ServedPart, serveInParts } from './serve-in-parts.ts';
-import type { SessionReplication } from './session-replication.ts';
+import { type SessionReplication, toRoleSettings } from './session-replication.ts';
 import { slotsToBits } from './slot-bits.ts';
 
 export interface OwnedSlotsDeps {
@@ -47,6 +47,8 @@ export interface OwnedSlotsDeps {
   readonly limits: ResolvedBrokerLimits;
   /** How the slots are replicated. */
   readonly replication: SessionReplication;
+  /** True on a node with a data directory. */
+  readonly hasDisk: boolean;
   readonly counters: BrokerCounters;
   readonly placement: Placement;
   readonly host: SlotHost;
@@ -175,7 +177,7 @@ export class OwnedSlots {
       name: 'mqtt',
       format: slotFormat,
       slots: limits.slots,
-      ...deps.replication,
+      ...toRoleSettings(deps.replication, limits, deps.hasDisk),
       merge: mergeRecords,
       isShared: (key) => key.startsWith(keyPrefixes.message),
       handle: () => {

@@ -1,4 +1,5 @@
 import type { ReplicationFactor } from '../../../host/replication-factor.ts';
+import type { PlacementRole } from '../../../state/placement/api.ts';
 import type { ResolvedBrokerLimits } from '../options.ts';
 
 /** How the cluster replicates sessions and retained messages. */
@@ -22,4 +23,17 @@ export function toSessionReplication(
 ): SessionReplication {
   const copies = sessionCopies ?? nodeReplicas ?? 2;
   return { copies, strict: nodeReplicas !== undefined && copies > 1 };
+}
+
+/**
+ * The settings of the role `mqtt` on this node. A node without a data directory takes the mode and the number of
+ * replicas from the brokers that have one, and leaves the replicas to them.
+ */
+export function toRoleSettings(
+  replication: SessionReplication,
+  { sessionCopies }: Pick<ResolvedBrokerLimits, 'sessionCopies'>,
+  hasDisk: boolean,
+): Pick<PlacementRole, 'copies' | 'strict' | 'onDataNodes'> {
+  if (hasDisk || sessionCopies === 1) return replication;
+  return { onDataNodes: 'optional', ...(sessionCopies !== undefined && { copies: sessionCopies }) };
 }

@@ -145,7 +145,7 @@ export class SimBrokers {
       service.stop();
       await server.stop();
     });
-    await broker.whenReady();
+    await Promise.all([broker.whenReady(), nodeSinksOf(node).prepareForClients()]);
     await server.servePackets(broker);
     service.advertise(`${name}:1883`);
   }
