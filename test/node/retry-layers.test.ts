@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { singleAttempt } from '../../src/cluster/rpc/machine/retry-policy.ts';
 import { notExecuted } from '../../src/cluster/rpc/not-executed.ts';
-import { must } from '../../src/base/assert.ts';
 import { ClusterError, type ErrorCode } from '../../src/base/errors.ts';
 import { type Arrival, SimTarget } from '../testing/scenarios/bridges/sim-target.ts';
 import type { NodeOptions } from '../../src/node/options/node-options.ts';
-import { durablePublisherOf } from '../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../src/testing/sim-cluster.ts';
 import { attachGuest } from './sim-guest.ts';
 
@@ -142,7 +141,7 @@ describe('a request that is refused three times', () => {
   }
 
   async function keep(name: string, value: number): Promise<void> {
-    const { kind } = await must(durablePublisherOf(cluster.node(name)), 'a publisher').keep('/in', value);
+    const { kind } = await nodeSinksOf(cluster.node(name)).keep('/in', value);
     assert.equal(kind, 'kept');
   }
 

@@ -12,7 +12,7 @@ import type { RuleFunctions } from '../../expression/api.ts';
 import type { Secrets } from '../../base/secrets.ts';
 import { createTlsDialer } from '../../io/transport/tls-connections.ts';
 import type { NodeStreams } from '../../state/streams/api/engine.ts';
-import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../state/sinks/api/node-sinks-of.ts';
 import { healthOf } from '../../host/node-health.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { lagsOf } from '../../host/lags.ts';

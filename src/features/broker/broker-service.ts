@@ -7,7 +7,7 @@ import { withoutUndefined } from '../../base/option-checks.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { type Evacuate, evacuationsOf, requestDrainsOf } from '../../host/node-modules.ts';
 import { addReadinessCheck } from '../../host/readiness.ts';
-import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../state/sinks/api/node-sinks-of.ts';
 import { Evacuation } from './moving/evacuation.ts';
 import { Rebalance } from './moving/rebalance.ts';
 import { brokerContract, rebalanceInput } from './operations.ts';

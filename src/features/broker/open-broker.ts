@@ -25,7 +25,7 @@ import { type OpenListener, openListener } from './open-listener.ts';
 import { SharedDenyList } from './shared-deny-list.ts';
 import { WatchedFiles } from '../../io/nodejs/watched-files.ts';
 import { placementOf } from '../../state/placement/feature.ts';
-import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../state/sinks/api/node-sinks-of.ts';
 import { usageOf } from '../../host/node-usage.ts';
 import { UserQuotas } from './user-quotas.ts';
 import { brokerMetrics } from './broker-metrics.ts';

@@ -33,7 +33,7 @@ import type { FeatureHost } from '../../host/feature.ts';
 import type { Placement, PlacementRole } from '../../state/placement/api.ts';
 import { placementOf } from '../../state/placement/feature.ts';
 import { streams } from '../../state/streams/feature.ts';
-import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../state/sinks/api/node-sinks-of.ts';
 import {
   bridgeHistory,
   deviceRevocationsOf,

@@ -13,7 +13,7 @@ import { findStoringMembers } from '../../host/member-traits.ts';
 import { ownVoterOf } from '../registry/api/voters.ts';
 import { registry } from '../registry/feature.ts';
 import { clusterDataOf } from '../sinks/api/cluster-data.ts';
-import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../sinks/api/node-sinks-of.ts';
 import { degradedNodesOf } from './api/degraded-nodes.ts';
 import { hasStoredRole } from './api/stored-roles.ts';
 import { isLoopbackHost } from '../../base/address.ts';

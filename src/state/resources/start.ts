@@ -25,7 +25,7 @@ import { authorHeader, readCommitOptions, resourceService, toIds } from './api/r
 import { readResourceFiles } from './api/resource-files.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { registry as registryFeature } from '../registry/feature.ts';
-import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../sinks/api/node-sinks-of.ts';
 import { unlistDeleted } from './unlist-deleted.ts';
 import { boolean, fields, list, text } from '../../config/kinds.ts';
 import { read } from '../../config/read.ts';

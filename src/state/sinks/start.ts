@@ -1,5 +1,5 @@
 import type { FeatureHost, RunningFeature } from '../../host/feature.ts';
-import { nodeSinksOf } from './api/durable-publisher-of.ts';
+import { nodeSinksOf } from './api/node-sinks-of.ts';
 
 /**
  * Starts watching the *sinks* of the cluster, and receiving events for those of this node. A sink is a stream, rule or

@@ -1,7 +1,7 @@
 import { findTenant } from '../../base/tenant-names.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import type { TenantPart } from '../../host/tenant-part.ts';
-import { nodeSinksOf } from './api/durable-publisher-of.ts';
+import { nodeSinksOf } from './api/node-sinks-of.ts';
 
 /**
  * For `scalebus tenant info` and `tenant remove`: finds the entries of a tenant's streams and rules in the registry's

@@ -72,7 +72,7 @@ async function defineDurably(
   const checks = parts.map(async (part) => {
     const recorder = local?.findHosted(part)?.recorder;
     await recorder?.whenListed();
-    if (recorder?.isStopped !== false || streams.parts.sinks?.mayBeListed('stream', part) !== false) return;
+    if (recorder?.isStopped !== false || streams.parts.sinks.mayBeListed('stream', part)) return;
     const text = `device reports do not wait for stream ${part} yet, because the registry has not stored its entry`;
     throw new ClusterError('unavailable', `${text}: check the voters, and define it again`);
   });

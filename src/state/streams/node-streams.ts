@@ -70,7 +70,7 @@ export interface NodeStreamsParts
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
   /** The durable publisher, which delivers device reports to streams and manages their sink entries. */
-  readonly sinks?: Sinks | undefined;
+  readonly sinks: Pick<Sinks, 'mayBeListed' | 'remove' | 'removeListed' | 'serveStreams'>;
   /** The streams that this node leads. `undefined` on a node without a data directory. */
   readonly local: LocalStreams | undefined;
   /** Returns the streams of another node, or `undefined` while it has no link. */
@@ -212,7 +212,7 @@ export class NodeStreams implements Streams {
       checkKnown: (name) => this.#checkKnown(name),
     });
     const { append, appendToBacklog } = new SinkAppender(this.#streamParts);
-    parts.sinks?.serveStreams({
+    parts.sinks.serveStreams({
       append,
       backlogs: createBacklogStreams(this, appendToBacklog),
       replicasOf: (stream) => {
@@ -514,7 +514,7 @@ export class NodeStreams implements Streams {
       const listed = await this.#findListedNode(name);
       // An earlier removal may have left the stream's sink entry, for which reports still wait.
       if (this.#parts.directory.find(name) === undefined) {
-        await this.#parts.sinks?.removeListed('stream', name);
+        await this.#parts.sinks.removeListed('stream', name);
         if (listed !== undefined) throw createNotServedError(name, listed);
       }
       await this.hostOf(name).remove(name);
@@ -522,7 +522,7 @@ export class NodeStreams implements Streams {
     this.#parts.directory.forget(name);
     this.#handles.delete(name);
     // Keep the sink entry of a declared stream, so that reports wait until its resource has recreated it.
-    if (this.#parts.owners?.isDeclared(name) !== true) await this.#parts.sinks?.remove('stream', name);
+    if (this.#parts.owners?.isDeclared(name) !== true) await this.#parts.sinks.remove('stream', name);
   }
 
   /**

@@ -21,7 +21,7 @@ import { degradedNodesOf } from '../placement/api/degraded-nodes.ts';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.ts';
 import { placement } from '../placement/feature.ts';
 import { registry } from '../registry/feature.ts';
-import { nodeSinksOf } from '../sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../sinks/api/node-sinks-of.ts';
 import { bytesToHex } from '../../io/storage/machine/log-id.ts';
 import { type StreamsExtension, streamsExtension } from './api/extension.ts';
 import { ReplicatedScheduler, schedulerRole } from './replicated-scheduler.ts';

@@ -4,7 +4,7 @@ import { busRootOf } from '../../../src/base/tenant-names.ts';
 import { placementOf } from '../../../src/state/placement/feature.ts';
 import { NodePlacement } from '../../../src/state/placement/node-placement.ts';
 import { ResourceRunner } from '../../../src/state/resources/resource-runner.ts';
-import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { TenantSite } from './tenant-site.ts';
 
 describe('a tenant that waits for its change', () => {

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
 import { tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.ts';
-import { must } from '../../../src/base/assert.ts';
 import { ClusterError } from '../../../src/base/errors.ts';
 import { Pending } from '../../../src/base/pending.ts';
 import { busRootOf } from '../../../src/base/tenant-names.ts';
@@ -18,7 +17,7 @@ import { EventForwarder } from '../../../src/features/rules/state/event-forwarde
 import type { NodeReport } from '../../../src/state/resources/api.ts';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.ts';
 import { checkHealth } from '../../../src/state/resources/operations.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { message } from '../../features/broker/broker-fixture.ts';
 import { TenantSite } from './tenant-site.ts';
 
@@ -52,7 +51,7 @@ describe('a tenant whose rules have stuck outputs', () => {
 
   it('resumes with a corrected rule, although the previous version has reached its limit', async () => {
     await start(toStream(1), toRule('r', 'from: /mqtt/in, stream: full'));
-    const sinks = must(durablePublisherOf(site.node), 'a durable publisher');
+    const sinks = nodeSinksOf(site.node);
     for (let left = 50; left > 0; left -= 1) {
       for (const n of numbers(100)) void sinks.keep(`${busRootOf('acme')}/mqtt/in`, n);
       await site.plant.pass(100);
@@ -255,7 +254,7 @@ describe('a tenant whose rules have stuck outputs', () => {
 
   it('acknowledges a duplicate of a stored event even at its limit', async () => {
     await start(toRule('r', 'from: /mqtt/in, alarm: { raise: value > 0 }'));
-    const sinks = must(durablePublisherOf(site.node), 'a durable publisher');
+    const sinks = nodeSinksOf(site.node);
     const kinds: string[] = [];
     for (const id of ['stored', 'stored', 'new']) {
       void sinks.keep(`${busRootOf('acme')}/mqtt/in`, 1, { id }).then(({ kind }) => kinds.push(`${id} ${kind}`));

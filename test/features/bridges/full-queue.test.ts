@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import type { KeepOutcome } from '../../../src/state/sinks/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { runRuleText } from '../rules/cluster-rules.ts';
 import { BridgeLab } from './bridge-lab.ts';
 
@@ -16,7 +15,7 @@ async function openPaused(queue: object): Promise<BridgeLab> {
 
 /** Publishes as a gateway does for a device, which is acknowledged only after the outcome `kept`. */
 function report({ node }: BridgeLab, value: unknown): Promise<KeepOutcome> {
-  return must(durablePublisherOf(node), 'the durable publisher').keep('/plant/1', value);
+  return nodeSinksOf(node).keep('/plant/1', value);
 }
 
 async function reportAll(lab: BridgeLab, values: readonly unknown[]): Promise<string[]> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.ts';
 import { type Arrival, SimTarget } from '../../testing/scenarios/bridges/sim-target.ts';
 import type { StreamInfo } from '../../../src/state/streams/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const voters = ['a', 'b', 'c'];
@@ -29,7 +29,7 @@ async function apply(nodes: string, fields = ''): Promise<void> {
 }
 
 async function report(value: number): Promise<void> {
-  const sinks = must(durablePublisherOf(cluster.node('b')), 'takers');
+  const sinks = nodeSinksOf(cluster.node('b'));
   assert.equal((await cluster.settle(sinks.keep('/in/x', value))).kind, 'kept');
 }
 
@@ -98,7 +98,7 @@ describe('a bridge that only some nodes run', function () {
     const { faults, names } = cluster.disk('c');
     const { totalBytes } = faults;
     faults.totalBytes = names.usedBytes;
-    const sinks = must(durablePublisherOf(cluster.node('b')), 'takers');
+    const sinks = nodeSinksOf(cluster.node('b'));
     assert.equal((await cluster.settle(sinks.keep('/in/x', 'x'.repeat(100_000), { timeoutMs: 3000 }))).kind, 'retry');
     assert.equal((await queue()).home, 'c');
     faults.totalBytes = totalBytes;

@@ -7,7 +7,7 @@ import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import type { NodeHost } from '../../../src/node/node-host.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -78,7 +78,7 @@ describe('a report that only its sinks receive', () => {
 
   it('reaches a new sink, even one that has no subscription on the bus', async () => {
     await start();
-    const sinks = must(durablePublisherOf(cluster.node('a')), 'a durable publisher');
+    const sinks = nodeSinksOf(cluster.node('a'));
     const taken: string[] = [];
     const take = ({ topic }: { topic: string }): undefined => void taken.push(topic);
     const patterns = Object.values(onBus);

@@ -4,7 +4,7 @@ import { healthOf } from '../../../src/host/node-health.ts';
 import { readinessOf } from '../../../src/host/readiness.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import { placementOf } from '../../../src/state/placement/feature.ts';
-import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
 import { runRuleText } from '../rules/cluster-rules.ts';

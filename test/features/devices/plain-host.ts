@@ -11,6 +11,8 @@ import { GatewayHost } from '../../../src/features/devices/directory/gateway-hos
 import { createDirectoryBudget } from '../../../src/features/devices/directory/directory-budget.ts';
 import type { BusApi } from '../../../src/cluster/bus/api.ts';
 
+const failWithoutHistory = (): never => assert.fail('no history is on');
+
 /** The real host of a node's gateways, in a cluster whose directory never answers. */
 export function createPlainHost(bus: BusApi, clock: Clock, name: string): GatewayHost {
   const node = { bus, clock, logger: silentLogger, self: { name, epoch: 1 }, members: new Map() };
@@ -32,8 +34,14 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
         [],
       ),
       notes: new HistoryNotes({
-        bus: () => assert.fail('no history is on'),
-        durablePublisher: undefined,
+        bus: failWithoutHistory,
+        durablePublisher: {
+          isDurable: false,
+          revision: 0,
+          awaitList: failWithoutHistory,
+          keep: failWithoutHistory,
+          keepOutput: failWithoutHistory,
+        },
         log: { warn: () => undefined },
         mayRunOnOtherNode: () => false,
       }),

@@ -3,7 +3,7 @@ import { type StartedRunner, startRunner } from '../../../src/features/rules/clu
 import { actionServicesOf } from '../../../src/features/rules/cluster/action-services.ts';
 import { pauseRule, resumeRule } from '../../../src/features/rules/node-rules.ts';
 import type { ClusterNode } from '../../../src/node/cluster-node.ts';
-import { nodeSinksOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 

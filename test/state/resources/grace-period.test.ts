@@ -5,7 +5,7 @@ import { hostOf } from '../../../src/host/host-of.ts';
 import type { ClusterNode } from '../../../src/node/cluster-node.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import type { CommitOptions, ResourceCommit } from '../../../src/state/resources/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { databaseTypes } from '../../../src/features/history/databases/run-database-store.ts';
 import type { HistoryDatabase } from '../../../src/features/history/databases/history-database.ts';
@@ -57,7 +57,7 @@ class Site extends SimCluster {
   }
 
   async report(topic: string, value: unknown): Promise<void> {
-    const outcome = await this.settle(must(durablePublisherOf(hostOf(this.any)), 'sinks').keep(topic, value));
+    const outcome = await this.settle(nodeSinksOf(hostOf(this.any)).keep(topic, value));
     assert.equal(outcome.kind, 'kept');
   }
 

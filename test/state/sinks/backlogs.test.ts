@@ -10,7 +10,7 @@ import { healthOf } from '../../../src/host/node-health.ts';
 import { mergeLags } from '../../../src/host/lag.ts';
 import { lagsToLines } from '../../../src/state/resources/commands/resource-lines.ts';
 import type { KeepOutcome, SinkEvent } from '../../../src/state/sinks/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -353,7 +353,7 @@ describe('the backlog of a stuck rule or bridge', function () {
   }
 
   function sinksOf(name: string) {
-    return must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
+    return nodeSinksOf(cluster.node(name));
   }
 
   function keep(name: string, value: unknown, topic = '/in/x'): Promise<KeepOutcome> {

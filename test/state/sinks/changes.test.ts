@@ -10,7 +10,7 @@ import { hostOf } from '../../../src/host/host-of.ts';
 import { hasStoredRole } from '../../../src/state/placement/api/stored-roles.ts';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.ts';
 import type { KeepOutcome, Sinks } from '../../../src/state/sinks/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -277,7 +277,7 @@ describe('the handling of sinks that change or fail', function () {
   }
 
   function sinksOf(name: string): Sinks {
-    return must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
+    return nodeSinksOf(cluster.node(name));
   }
 
   function keep(name: string, value: unknown, timeoutMs = 20_000): Promise<KeepOutcome> {

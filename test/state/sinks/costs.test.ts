@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { headersMax } from '../../../src/base/limits.ts';
-import { must } from '../../../src/base/assert.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
 import type { KeepOutcome } from '../../../src/state/sinks/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { beatMs } from '../../../src/state/sinks/beat.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
@@ -36,7 +35,7 @@ async function startPlant(options: NodeOptions = {}): Promise<SimCluster> {
 }
 
 function report(cluster: SimCluster, device: number, node = names[device % names.length] ?? ''): Promise<KeepOutcome> {
-  return must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keep(`/report/d${device}`, 20);
+  return nodeSinksOf(cluster.node(node)).keep(`/report/d${device}`, 20);
 }
 
 /** Resolves with the simulated time of one report. */
@@ -98,7 +97,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('do not wait for an output whose sink is stuck @slow', async () => {
     const cluster = await startPlant();
-    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node('b'));
     const claim = durablePublisher.claim({
       kind: 'bridge',
       name: 'stuck',
@@ -117,7 +116,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('do not wait for the outputs that they cause themselves @slow', async () => {
     const cluster = await startPlant();
-    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node('b'));
     const reportWithOutputs = async (): Promise<number> => {
       const startMs = cluster.simulator.now();
       for (let at = 0; at < 40; at += 1) {
@@ -135,7 +134,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
   it('do not wait at the leader of their stream for the outputs of another node @slow', async () => {
     const cluster = await startPlant();
     const keepOutput = (node: string, topic: string, at: number): unknown =>
-      must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keepOutput(topic, 20, {
+      nodeSinksOf(cluster.node(node)).keepOutput(topic, 20, {
         id: `${node} ${at}`,
       });
     const times: number[] = [];
@@ -152,7 +151,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('let a burst of outputs share writes and syncs, also without reports @slow', async () => {
     const cluster = await startPlant();
-    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node('b'));
     const [, before] = count(cluster);
     for (let at = 0; at < 500; at += 1) {
       durablePublisher.keepOutput('/output/one', 20, { id: `output ${at}` });
@@ -164,7 +163,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('do not wait for an output that the bus has refused @slow', async () => {
     const cluster = await startPlant();
-    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node('b'));
     // They leave no capacity for the mark by which the event passes the stream.
     const headers = Object.fromEntries(Array.from({ length: headersMax }, (_, at) => [`h${at}`, 'text']));
     assert.throws(() => durablePublisher.keepOutput('/report/full', 20, { id: 'full', headers }), {

@@ -5,7 +5,7 @@ import { nodeRunners, type StartedRunner, startRunner } from '../../../src/featu
 import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
 import type { KeepOptions } from '../../../src/state/sinks/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { reportsScenario } from '../../testing/scenarios/sinks/reports-scenario.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
@@ -143,7 +143,7 @@ describe('state/sinks', () => {
     await cluster.settle(started.stop('ended'));
     await cluster.settle(cluster.node('c').streams.remove('s'));
     assert.equal(await keep('b', 1), 'kept');
-    assert.equal(durablePublisherOf(cluster.node('b'))?.isNeeded('/in/x'), false);
+    assert.equal(nodeSinksOf(cluster.node('b')).isNeeded('/in/x'), false);
   });
 
   it('continues despite a full queue that drops its oldest messages, and waits for a stream that refuses @slow', async () => {
@@ -169,7 +169,7 @@ describe('state/sinks', () => {
   it('requests a retry of a report that missed a stream which was defined while its node was cut off @slow', async () => {
     cluster.network.faults.isolate('c');
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
-    const durablePublisher = must(durablePublisherOf(cluster.node('c')), 'a durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node('c'));
     const outcomes = Promise.all([durablePublisher.keep('/in/x', 1), durablePublisher.keep('/other', 1)]);
     cluster.network.faults.heal();
     const [missed, other] = await cluster.settle(outcomes);
@@ -190,18 +190,14 @@ describe('state/sinks', () => {
 
   /** As the rule of a tenant, or of an earlier release. */
   function claimWithoutBacklog(name: string): Promise<void> {
-    const sinks = must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
+    const sinks = nodeSinksOf(cluster.node(name));
     return cluster.settle(
       sinks.claim({ kind: 'rule', name: 'pass', patterns: ['/in/**'], group: 'rule/pass' }).known(),
     );
   }
 
   async function keep(name: string, value: unknown, options?: KeepOptions): Promise<string> {
-    return (
-      await cluster.settle(
-        must(durablePublisherOf(cluster.node(name)), 'a durable publisher').keep('/in/x', value, options),
-      )
-    ).kind;
+    return (await cluster.settle(nodeSinksOf(cluster.node(name)).keep('/in/x', value, options))).kind;
   }
 
   function concernOf(name: string, subject: string): string {

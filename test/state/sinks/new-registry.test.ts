@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.ts';
 import { readField } from '../../../src/base/errors.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -114,7 +113,7 @@ describe('sinks that a new registry does not know', function () {
     wipe();
     await start('v');
     await cluster.pass(20_000);
-    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'a durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node('b'));
     const rule = durablePublisher.claim({ kind: 'rule', name: 'hot', patterns: ['/in/*'], group: 'rule/hot' });
     const up = durablePublisher.claim({ kind: 'bridge', name: 'up', patterns: ['/up/**'], group: 'up' });
     await cluster.settle(Promise.all([rule.known(), up.known()]));
@@ -140,7 +139,7 @@ describe('sinks that a new registry does not know', function () {
   }
 
   async function keep(topic: string, value: number, name = 'b'): Promise<string> {
-    const durablePublisher = must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node(name));
     return (await cluster.settle(durablePublisher.keep(topic, value, { timeoutMs: 3000 }))).kind;
   }
 

@@ -5,7 +5,7 @@ import { nodeRunners, type StartedRunner, startRunner } from '../../../src/featu
 import { pauseRule, resumeRule } from '../../../src/features/rules/node-rules.ts';
 import { ruleContract } from '../../../src/features/rules/operations.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { TenantSite } from '../../cluster/access/tenant-site.ts';
 import { message } from '../../features/broker/broker-fixture.ts';
@@ -143,7 +143,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
     }
 
     async function report(id: string, level: number): Promise<void> {
-      const sinks = must(durablePublisherOf(cluster.node(gateway)), 'a durable publisher');
+      const sinks = nodeSinksOf(cluster.node(gateway));
       const outcome = await cluster.settle(sinks.keep(topicOf(id), { properties: { level } }, { timeoutMs: 4000 }));
       assert.equal(outcome.kind === 'kept' ? undefined : outcome.error, undefined);
     }
@@ -195,7 +195,7 @@ describe('a paused rule', function () {
     gateway.bus.subscribe('/out', ({ value }) => void outputs.push(value));
     await cluster.settle(startRunner(gateway, yamlToRules(levels, gateway.parts.clock)));
     await cluster.settle(pauseRule(gateway, 'r'));
-    const sinks = must(durablePublisherOf(gateway), 'a durable publisher');
+    const sinks = nodeSinksOf(gateway);
     assert.equal((await cluster.settle(sinks.keep(topicOf('t'), { properties: { level: 1 } }))).kind, 'kept');
     const [backlog] = await cluster.settle(gateway.streams.list());
     cluster.kill(must(backlog?.home, 'the leader of the backlog'), 'reset');

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.ts';
 import type { StreamSettings } from '../../../src/state/streams/api.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { ReplicaCluster } from '../streams/replica-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -16,11 +15,11 @@ async function begin(settings: StreamSettings): Promise<void> {
 }
 
 async function keep(node: string, topic = '/in/x'): Promise<string> {
-  const durablePublisher = must(durablePublisherOf(nodes.cluster.node(node)), 'a durable publisher');
+  const durablePublisher = nodeSinksOf(nodes.cluster.node(node));
   return (await nodes.cluster.settle(durablePublisher.keep(topic, 1, { timeoutMs: 1000 }))).kind;
 }
 
-const isNeeded = (node: string, topic = '/in/x') => durablePublisherOf(nodes.cluster.node(node))?.isNeeded(topic);
+const isNeeded = (node: string, topic = '/in/x') => nodeSinksOf(nodes.cluster.node(node)).isNeeded(topic);
 
 /** The leader removes the stream, and dies before the registry has heard of it. */
 async function interruptRemoval(): Promise<void> {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.ts';
 import { healthOf } from '../../../src/host/node-health.ts';
-import { must } from '../../../src/base/assert.ts';
 import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
 import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { SimFleet } from '../../testing/scenarios/devices/sim-fleet.ts';
@@ -9,7 +8,7 @@ import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarm
 import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.ts';
 import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -235,10 +234,7 @@ describe('acknowledged reports', function () {
       await cluster.settle(start(name, withReplication(names)));
       await cluster.pass(5000);
       const node = cluster.node(name);
-      assert.equal(
-        (await cluster.settle(must(durablePublisherOf(node), 'a durable publisher').keep(`/in/${name}`, true))).kind,
-        'kept',
-      );
+      assert.equal((await cluster.settle(nodeSinksOf(node).keep(`/in/${name}`, true))).kind, 'kept');
       keys.push(name);
       const { alarms } = await cluster.settle(clusterAlarms(node).list({}));
       assert.deepEqual(

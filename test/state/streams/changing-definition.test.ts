@@ -3,7 +3,7 @@ import { must } from '../../../src/base/assert.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import type { NodeOptions } from '../../../src/node/options/node-options.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { streams } from '../../../src/state/streams/feature.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 import { healthyDisk } from '../../../src/testing/sim-disk.ts';
@@ -90,7 +90,7 @@ describe('a new definition of a stream that records topics @slow', () => {
     await begin(replicated, before);
     const values: number[] = [];
     const report = async (name: string): Promise<void> => {
-      const sinks = must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
+      const sinks = nodeSinksOf(cluster.node(name));
       for (let index = 0; index < 40; index += 1) {
         const { kind } = await sinks.keep('/in', values.push(values.length) - 1, { timeoutMs: 10_000 });
         assert.equal(kind, 'kept');

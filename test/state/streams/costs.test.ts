@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../src/base/assert.ts';
 import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.ts';
 import { waitMsMax } from '../../../src/state/streams/replication/beat-join.ts';
-import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
 
 const count = 500;
@@ -40,8 +39,7 @@ async function start(names: readonly string[]) {
     for await (const { topic } of stream.read({ untilNow: true })) topics.push(topic);
     return topics.filter((topic) => topic.startsWith('/report/')).length;
   };
-  const keep = (node: string, topic: string) =>
-    must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keep(topic, 20);
+  const keep = (node: string, topic: string) => nodeSinksOf(cluster.node(node)).keep(topic, 20);
   return { cluster, stream, measure, timeOf, countReports, keep };
 }
 

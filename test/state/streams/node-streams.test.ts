@@ -14,7 +14,7 @@ import type { DataDirectory } from '../../../src/io/storage/data-directory.ts';
 import { VersionMismatches } from '../../../src/cluster/bus/event-version.ts';
 import { NodeHealth } from '../../../src/host/node-health.ts';
 import { LocalStreams } from '../../../src/state/streams/local-streams.ts';
-import { NodeStreams } from '../../../src/state/streams/node-streams.ts';
+import { NodeStreams, type NodeStreamsParts } from '../../../src/state/streams/node-streams.ts';
 import type { BusApi } from '../../../src/cluster/bus/api.ts';
 import type { LocalStreamsParts } from '../../../src/state/streams/stream-context.ts';
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.ts';
@@ -35,7 +35,7 @@ const lonelyTable: SharedTable = {
 };
 
 /** The sinks of a node that receives no device reports. */
-function createUnlistedSinks(bus: BusApi): LocalStreamsParts['sinks'] {
+function createUnlistedSinks(bus: BusApi): LocalStreamsParts['sinks'] & NodeStreamsParts['sinks'] {
   const done = (): Promise<void> => Promise.resolve();
   return {
     claim: () => ({ known: done, withdraw: done, release: () => undefined, handOver: () => undefined }),
@@ -45,7 +45,9 @@ function createUnlistedSinks(bus: BusApi): LocalStreamsParts['sinks'] {
       return { reached: 1, outcome: Promise.resolve({ kind: 'kept', reached: 1, missing: 0 }) };
     },
     mayBeListed: () => false,
+    remove: done,
     removeListed: done,
+    serveStreams: () => undefined,
   };
 }
 
@@ -87,6 +89,7 @@ describe('a stream on a single node', () => {
       ...shared,
       directory,
       local,
+      sinks: createUnlistedSinks(bus),
       findHost: () => undefined,
     });
     await streams.start();

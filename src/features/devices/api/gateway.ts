@@ -21,7 +21,7 @@ import { checkRunning } from '../../../host/running-node.ts';
 import { hostOf, toBuiltInNode } from '../../../host/host-of.ts';
 import { requestDrainsOf } from '../../../host/node-modules.ts';
 import type { HostParts } from '../../../host/host-parts.ts';
-import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import type { Given } from '../../../config/field.ts';
 import { code, fields, having } from '../../../config/kinds.ts';
 import { read } from '../../../config/read.ts';

@@ -6,7 +6,7 @@ import { topicSegment } from '../../../base/topic.ts';
 import { perNode } from '../../../host/host-of.ts';
 import { traceTopicHeader } from '../../../io/metrics/tracing.ts';
 import type { Sinks } from '../../../state/sinks/api.ts';
-import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 
 /** A command or an alarm change to record in the device history. */
 export interface HistoryNote {
@@ -30,7 +30,7 @@ export interface HistoryNote {
 export interface NotesDeps {
   readonly bus: () => BusApi;
   /** Publishes an event and waits until it is stored. */
-  readonly durablePublisher: Sinks | undefined;
+  readonly durablePublisher: Pick<Sinks, 'awaitList' | 'isDurable' | 'keep' | 'keepOutput' | 'revision'>;
   readonly log: Pick<LimitedLog, 'warn'>;
   /** Returns true if other nodes may record a history that this node does not know about. */
   readonly mayRunOnOtherNode: () => boolean;
@@ -89,7 +89,7 @@ export class HistoryNotes {
     const topic = `${busRootOf(findTenant(product))}/scalebus/history${devicePath}/${kind}`;
     const warn = (error: unknown): void => log.warn('the history is missing a command or an alarm', { topic, error });
     try {
-      if (durablePublisher?.isDurable !== true) {
+      if (!durablePublisher.isDurable) {
         bus().publish(topic, value, { headers: internalEventHeaders });
         return true;
       }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { LimitedLog } from '../../../base/limited-log.ts';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.ts';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { createGateway, type NodeGateway } from '../api/gateway.ts';
@@ -124,7 +124,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     ...options,
     paused,
     // In a cluster with data, an acknowledgement must mean that the message is stored, so none is sent for a failure.
-    withholdsAcks: () => durablePublisherOf(node) !== undefined,
+    withholdsAcks: () => nodeSinksOf(node).isDurable,
     needsLogin: protocol.needsLogin === true,
     proxies: proxiesToRanges(options.trustedProxies ?? []),
     hasTopics: protocol.filters !== undefined,

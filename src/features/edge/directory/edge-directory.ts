@@ -8,7 +8,7 @@ import type { FeatureHost } from '../../../host/feature.ts';
 import { GossipedMap } from '../../../host/gossiped-map.ts';
 import { type Concern, healthOf } from '../../../host/node-health.ts';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.ts';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import { countEdgeDevices } from '../../devices/api/edge-states.ts';
 import {
   catchingUpWire,
@@ -237,9 +237,9 @@ export class EdgeDirectory {
     const [topic, event] = [edgeStateTopic(record.edge), toStateEvent(record)];
     // The edges of a stopping node move to another one, which publishes their state.
     if (host.state === 'stopping' || host.state === 'stopped') return;
-    const sinks = durablePublisherOf(host);
-    if (sinks === undefined) host.clusterParts.bus.publish(topic, event);
-    else sinks.keepOutput(topic, event, { id: `${host.name} ${record.version}` });
+    const sinks = nodeSinksOf(host);
+    if (sinks.isDurable) sinks.keepOutput(topic, event, { id: `${host.name} ${record.version}` });
+    else host.clusterParts.bus.publish(topic, event);
   }
 
   #write(changed: EdgeRecord): EdgeRecord {

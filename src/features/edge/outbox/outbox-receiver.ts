@@ -7,7 +7,7 @@ import { outdatedHeader, outdatedLengthMax, receivedHeader } from '../../../clus
 import type { PackedPublishOptions } from '../../../cluster/bus/publish-options.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
 import { perNode } from '../../../host/host-of.ts';
-import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import { ensureDirectory, knowsLabels } from '../../devices/api/follow-labels.ts';
 import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.ts';
 
@@ -119,8 +119,8 @@ export class OutboxReceiver {
     const { topic, value } = event;
     const isDelayed = ageMs >= delayedMsMin || outdated !== undefined;
     const options = isDelayed ? withDelay(event.options, environment.clock.wallMs() - ageMs, outdated) : event.options;
-    const sinks = durablePublisherOf(this.#host);
-    if (sinks?.isNeeded(topic) === true) {
+    const sinks = nodeSinksOf(this.#host);
+    if (sinks.isNeeded(topic)) {
       const id = `${this.#link.edge.name} ${sequence} ${timeMs}`;
       return sinks.keep(topic, value, { ...options, id }).then((outcome) => {
         if (outcome.kind === 'refused') this.#link.drop(topic, outcome.error);
@@ -128,7 +128,7 @@ export class OutboxReceiver {
       });
     }
     // At a hub without data, no earlier event can still fail, so a repetition is recognized from now on.
-    if (sinks === undefined) this.#accept(entry);
+    if (!sinks.isDurable) this.#accept(entry);
     if (!isDelayed) return void clusterParts.bus.publish(topic, value, options);
     const confirm = { ...options, level: 'handled', timeoutMs: handledWaitMs } as const;
     return clusterParts.bus.publishConfirmed(topic, value, confirm).then(() => undefined);

@@ -25,7 +25,7 @@ import { healthOf } from '../../../host/node-health.ts';
 import { lagsOf } from '../../../host/lags.ts';
 import { hostOf, perNode } from '../../../host/host-of.ts';
 import { runningRulesOf } from '../../../host/running-rules.ts';
-import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import { toClusterName } from '../../../base/tenant-names.ts';
 import { logRuleFailure } from '../../devices/api/device-attributes.ts';
 import { findRemovals } from '../../devices/api/find-removals.ts';

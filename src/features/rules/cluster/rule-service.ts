@@ -16,7 +16,7 @@ import { after as later } from '../../../base/clock.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
 import { checkFlag, checkInteger, optionError } from '../../../base/option-checks.ts';
 import { findHint } from '../check/rule-hints.ts';
-import { nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import { finishWithPauses, type Sliced } from '../../../base/time/slices.ts';
 import { createYield } from '../../../base/time/turns.ts';
 import { shareOfHeap } from '../../../base/heap-table.ts';

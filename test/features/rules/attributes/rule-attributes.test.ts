@@ -10,7 +10,7 @@ import { DeviceCache } from '../../../../src/features/rules/attributes/device-ca
 import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { settleLoading } from '../../../settle-loading.ts';
 import { addProduct } from '../../devices/desired/desired-fixture.ts';
@@ -293,7 +293,7 @@ describe('a rule that reads device attributes in a cluster', () => {
       const { cluster, got, fill } = await start(`${echo}\n${fields}`, withReplication(names));
       await fill();
       cluster.kill('c', 'silent');
-      const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
+      const durablePublisher = nodeSinksOf(cluster.node('a'));
       const sent = range(5).flatMap((n) => ids.map((id) => durablePublisher.keep(topicOf(id), { n }, { key: id })));
       const outcomes = await cluster.settle(Promise.all(sent));
       await cluster.pass(2000);
@@ -324,7 +324,7 @@ describe('a rule that reads device attributes in a cluster', () => {
   it('stores no report that changes nothing, and re-evaluates the same report after a new setting @slow', async () => {
     const { cluster, got, put, fill } = await start(overLimit, withReplication(names));
     await fill();
-    const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
+    const durablePublisher = nodeSinksOf(cluster.node('a'));
     const countSyncs = (): number => names.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0);
     const report = async (): Promise<readonly [unknown[], boolean]> => {
       await cluster.pass(1000);
@@ -360,7 +360,7 @@ describe('a rule that reads device attributes in a cluster', () => {
       );
       await fill();
       await rules.awaitStable();
-      const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
+      const durablePublisher = nodeSinksOf(cluster.node('a'));
       const others = ids.filter((id) => rules.ownerOf(id) !== 'a');
       for (const n of [0, 95]) {
         await cluster.settle(Promise.all(others.map((id) => durablePublisher.keep(topicOf(id), { n }, { key: id }))));
@@ -381,7 +381,7 @@ describe('a rule that reads device attributes in a cluster', () => {
     await fill();
     await rules.awaitStable();
     const id = ids.find((one) => rules.ownerOf(one) === 'b') ?? assert.fail();
-    const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
+    const durablePublisher = nodeSinksOf(cluster.node('a'));
     const sendCool = () => cluster.settle(durablePublisher.keep(topicOf(id), { n: 0 }, { key: id }));
     await sendCool();
     await put(id, { settings: { limit: 70 } });
@@ -431,7 +431,7 @@ describe('a rule that reads device attributes in a cluster', () => {
     );
     await fill();
     const node = cluster.node('a');
-    const durablePublisher = durablePublisherOf(node) ?? assert.fail();
+    const durablePublisher = nodeSinksOf(node);
     for (const id of ids.slice(0, 6)) for (const n of range(3)) node.bus.publish(topicOf(id), { n });
     await cluster.settle(
       Promise.all(

@@ -8,7 +8,7 @@ import { ruleContract } from '../../../../src/features/rules/operations.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
 import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
-import { nodeSinksOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import type { StreamEvent } from '../../../../src/state/streams/api.ts';
 import { Plant } from '../../../state/resources/plant.ts';
 

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../../src/base/logger.ts';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.ts';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.ts';
 import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -34,7 +34,7 @@ async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost
   /** True if the report is acknowledged within this time. */
   const report = async (node: string, value: unknown, waitMs = 50): Promise<boolean> => {
     let isKept = false;
-    const outcome = must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keep(`/in/${device}`, value);
+    const outcome = nodeSinksOf(cluster.node(node)).keep(`/in/${device}`, value);
     void outcome.then(({ kind }) => (isKept = kind === 'kept'));
     await cluster.pass(waitMs);
     return isKept;
@@ -87,7 +87,7 @@ describe('a report that changes nothing in a rule', function () {
     const keys = Array.from({ length: 50 }, (_, index) => `d${index}`).filter((key) => rules.ownerOf(key) === 'b');
     const [used = '', unused = '', next = ''] = keys;
     for (const key of [used, unused, used, next]) {
-      await cluster.settle(must(durablePublisherOf(cluster.node('a')), 'the durable publisher').keep(`/in/${key}`, 1));
+      await cluster.settle(nodeSinksOf(cluster.node('a')).keep(`/in/${key}`, 1));
       await cluster.pass(1000);
     }
     const found = await cluster.settle(
@@ -163,7 +163,7 @@ describe('a report that changes nothing in a rule', function () {
     const { rules, cluster } = await start(alarm);
     await cluster.settle(rules.runner('a').stop('removed'));
     await cluster.pass(3000);
-    const durablePublisher = must(durablePublisherOf(cluster.node('a')), 'the durable publisher');
+    const durablePublisher = nodeSinksOf(cluster.node('a'));
     const devices = Array.from({ length: 20 }, (_, index) => `d${index}`);
     const reportAll = (value: number) => Promise.all(devices.map((one) => durablePublisher.keep(`/in/${one}`, value)));
     await cluster.settle(reportAll(20));
@@ -305,13 +305,7 @@ describe('a report that leaves an alarm active', function () {
       let removedMs = -Infinity;
       const text = 'name: r\nfrom: /device/boiler/{device}/report\neach: device\nalarm: { raise: value > 80 }';
       const { rules, cluster, device } = await start(text, {}, { findRemovals: async () => [removedMs] });
-      const report = () =>
-        cluster.settle(
-          must(durablePublisherOf(cluster.node('a')), 'the durable publisher').keep(
-            `/device/boiler/${device}/report`,
-            90,
-          ),
-        );
+      const report = () => cluster.settle(nodeSinksOf(cluster.node('a')).keep(`/device/boiler/${device}/report`, 90));
       await report();
       await cluster.pass(25_000);
       await report();

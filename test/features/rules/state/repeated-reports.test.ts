@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { must } from '../../../../src/base/assert.ts';
 import { orderHeader } from '../../../../src/features/devices/api/machine/report-order.ts';
 import { SimRules, yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -30,7 +29,7 @@ describe('a report that a device repeats with the same id on a new connection', 
       await cluster.pass(6000);
       await rules.awaitStable();
       const timeMs: number = cluster.node('a').parts.clock.wallMs();
-      const publisher = must(durablePublisherOf(cluster.node('a')), 'the durable publisher');
+      const publisher = nodeSinksOf(cluster.node('a'));
       const keep = async ({ value, headers }: ReturnType<typeof toReport>): Promise<string> =>
         (await publisher.keep(topic, value, { headers, id: 'packet 1' })).kind;
 

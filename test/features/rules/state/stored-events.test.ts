@@ -3,7 +3,7 @@ import { must } from '../../../../src/base/assert.ts';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.ts';
 import { yamlToRules } from '../../../testing/scenarios/rules/sim-rules.ts';
 import type { KeepOutcome } from '../../../../src/state/sinks/api.ts';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 
 const names = ['a', 'b', 'c'];
@@ -97,6 +97,6 @@ describe('a stateless rule with replication', function () {
   }
 
   function keep(name: string, value: unknown): Promise<KeepOutcome> {
-    return cluster.settle(must(durablePublisherOf(cluster.node(name)), 'a durable publisher').keep('/in/x', value));
+    return cluster.settle(nodeSinksOf(cluster.node(name)).keep('/in/x', value));
   }
 });

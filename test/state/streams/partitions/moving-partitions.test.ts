@@ -3,7 +3,7 @@ import { must } from '../../../../src/base/assert.ts';
 import { findTopicPartition, listPartitions } from '../../../../src/base/partition.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
 import { hostOf } from '../../../../src/host/host-of.ts';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import type { StreamEvent } from '../../../../src/state/streams/api.ts';
 import { streams } from '../../../../src/state/streams/feature.ts';
 import { ReplicaCluster } from '../replica-cluster.ts';
@@ -85,7 +85,7 @@ describe('the partitions of a replicated stream', () => {
       .subscribe((event) => followed.push(event));
     stream.consumer('work').handle((event) => consumed.push(event));
     await cluster.pass(500);
-    const sinks = must(durablePublisherOf(cluster.node('a')), 'replication');
+    const sinks = nodeSinksOf(cluster.node('a'));
     const finish = write(async (topic, value) => {
       while ((await sinks.keep(topic, value, { id: `${value}` })).kind !== 'kept');
     });

@@ -14,7 +14,7 @@ import { healthOf } from '../../../../src/host/node-health.ts';
 import { replicationFactorOf } from '../../../../src/host/replication-factor.ts';
 import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 import type { Placement, RoleInfo } from '../../../../src/state/placement/api.ts';
-import { nodeSinksOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 import { placementOf } from '../../../../src/state/placement/feature.ts';
 import { read } from '../../../../src/config/read.ts';

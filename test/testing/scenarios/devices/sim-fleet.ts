@@ -18,7 +18,7 @@ import type {
   NetworkComponent,
   TransportMessage,
 } from '../../../../src/features/devices/api/device.ts';
-import { nodeSinksOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 /** Creates a JSON protocol that takes the time of a report from its property `ts`. */

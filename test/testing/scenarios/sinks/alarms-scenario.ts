@@ -1,4 +1,3 @@
-import { must } from '../../../../src/base/assert.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { readField } from '../../../../src/base/errors.ts';
 import { pickRandom, type Random } from '../../../../src/base/random.ts';
@@ -10,7 +9,7 @@ import { jumpClock } from '../../chaos-run.ts';
 import { beginGrayFailure, grayFailures } from '../../gray-failures.ts';
 import { withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
-import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.ts';
+import { nodeSinksOf } from '../../../../src/state/sinks/api/node-sinks-of.ts';
 import { findAlarmErrors } from './alarms-checker.ts';
 import { boilerRule, SimBoilers } from './sim-boilers.ts';
 
@@ -132,7 +131,7 @@ class AlarmsRun {
   async #sendBurst(device: Device): Promise<void> {
     const random = this.#random;
     const node = pickRandom(random, [...this.#ready]);
-    const durablePublisher = must(durablePublisherOf(this.#rules.cluster.node(node)), 'the durable publisher');
+    const durablePublisher = nodeSinksOf(this.#rules.cluster.node(node));
     const outcomes: Promise<unknown>[] = [];
     let storedCount = 0;
     const send = ({ isHot, id }: Report): void => {
