@@ -78,6 +78,7 @@ export function createMembership(
       ...common,
       label: options.label,
       seeds: options.seeds.filter((seed) => seed !== address),
+      isOwnSeed: options.seeds.includes(address),
       // The profile's seeds are only guesses at where another node may be.
       hasGuessedSeeds: options.seeds === options.profile.seeds,
       joinRequired: options.joinRequired,

@@ -77,7 +77,8 @@ describe('nodes with a zone tag', function zones() {
 
   it('warn about a zone with a majority of the voters, and about data stored in only one zone', async () => {
     const cluster = await startZones(['x1', 'x2', 'y1'], ['x1', 'x2', 'y1']);
-    const counter = { state: { count: 0 }, methods: { read: () => 0 } };
+    // The data node in the other zone would hold replicas of a stored type.
+    const counter = { stored: false, state: { count: 0 }, methods: { read: () => 0 } };
     for (const name of ['x1', 'x2']) await cluster.settle(cluster.node(name).objects.define('counter', counter));
     await cluster.pass(5000);
     assert.deepEqual(listZonePoints(cluster), [

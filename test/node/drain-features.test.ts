@@ -7,6 +7,7 @@ import { sleep } from '../../src/base/time/waiting.ts';
 import { type ClusterNode, startRules } from '../../src/index.ts';
 import type { Delivery } from '../../src/state/streams/api.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { settleLoading } from '../settle-loading.ts';
 
 describe('draining the work outside of handlers', () => {
   let cluster: SimCluster;
@@ -158,7 +159,9 @@ describe('draining the work outside of handlers', () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-drain-'));
     const file = join(folder, 'rules.yaml');
     writeFileSync(file, 'name: echo\nfrom: /in\nto: /out\n');
-    await startRules(worker, [file]).finally(() => rmSync(folder, { recursive: true }));
+    await settleLoading(cluster.simulator, startRules(worker, [file])).finally(() =>
+      rmSync(folder, { recursive: true }),
+    );
     worker.bus.subscribe('/slow', () => pause(4000));
     let echoes = 0;
     leader.bus.subscribe('/out', () => void (echoes += 1));

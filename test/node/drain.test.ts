@@ -143,7 +143,7 @@ describe('draining the handlers of a stopping node', () => {
       return worker.objects.get(cart, 'one').pay();
     },
     resources: () => worker.resources.get(),
-    devices: () => worker.devices.list(),
+    devices: () => leader.devices.count().then(() => worker.devices.list()),
     files: () => worker.files.put('a.bin', Uint8Array.of(1)).then(() => worker.files.list()),
     history: () => worker.history.list(),
     rollouts: () => worker.rollouts.list(),

@@ -31,6 +31,8 @@ export interface SwimMembershipOptions {
    * @defaultValue false
    */
   readonly hasGuessedSeeds?: boolean;
+  /** True if the configured seeds had this node's address, which `seeds` omits. */
+  readonly isOwnSeed?: boolean;
   /**
    * How long `start` waits for a seed's response. A higher value delays the first node of a cluster; with a lower one,
    * a node of a large cluster may start alone for a moment.
@@ -95,6 +97,7 @@ export function resolveSwimMembershipOptions(options: SwimMembershipOptions): Re
     joinRetryMs: 200,
     joinRequired: false,
     hasGuessedSeeds: false,
+    isOwnSeed: false,
     seedRetryMs: 30_000,
     metadata: new Uint8Array(0),
     stallMs: 50,

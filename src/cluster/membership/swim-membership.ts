@@ -129,8 +129,8 @@ export class SwimMembership implements Membership {
   }
 
   get hasOnlyOtherSeeds(): boolean {
-    const { hasGuessedSeeds, seeds, address } = this.#options;
-    return !hasGuessedSeeds && !hasNoSeeds(seeds, address) && !this.#swim.isOwnSeed;
+    const { hasGuessedSeeds, isOwnSeed, seeds, address } = this.#options;
+    return !hasGuessedSeeds && !isOwnSeed && !hasNoSeeds(seeds, address) && !this.#swim.isOwnSeed;
   }
 
   /** True if a starting node waits for a link to this member, which holds for every other member that is alive. */

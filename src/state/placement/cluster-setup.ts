@@ -55,8 +55,15 @@ export class ClusterSetup {
 
   /** True if a role that is strict by default has to wait for a registry. */
   get missesRegistry(): boolean {
-    const { isStrictByDefault, isReachable, registry } = this.#deps;
-    return isStrictByDefault && isReachable && !registry.isPresent && !this.hasDataNodes;
+    const { isStrictByDefault, isReachable, clusterData, links } = this.#deps;
+    // Seeds that are all down may have the records, even on one machine.
+    const awaitsSeeds = clusterData.state === 'unknown' && links.links().length === 0;
+    return isStrictByDefault && (isReachable || awaitsSeeds) && !this.hasRegistry;
+  }
+
+  /** True if the cluster has a registry, even if no voter is running. */
+  get hasRegistry(): boolean {
+    return this.#deps.registry.isPresent || this.hasDataNodes;
   }
 
   /** True if it would wait in vain, because nothing leads to another node. */
@@ -71,8 +78,9 @@ export class ClusterSetup {
    */
   requestsStrict(isStrict: boolean, hasOtherNodes: boolean): boolean {
     const { isStrictByDefault, registry, hasData, isOwnVoter, links } = this.#deps;
-    if (!isStrictByDefault || isStrict) return isStrictByDefault;
-    if (!registry.isPresent && !this.hasDataNodes) return false;
+    if (!isStrictByDefault) return false;
+    if (!this.hasRegistry) return isStrict && this.#needsRegistry;
+    if (isStrict) return true;
     // The voters may have no majority until the data nodes of 0.4.0 without the option `copies` are upgraded.
     if ([...this.#dataNodesOf040.values()].includes(false)) return false;
     // A new voter has no list of voters until it has founded the registry.
@@ -104,6 +112,11 @@ export class ClusterSetup {
       unlistenLinks();
       unlistenData();
     };
+  }
+
+  /** False on one machine whose cluster has turned out to have no data. */
+  get #needsRegistry(): boolean {
+    return this.#deps.isReachable || this.#deps.clusterData.state !== 'absent';
   }
 
   /** Returns true if something has changed. */

@@ -116,6 +116,7 @@ export class HostedRole implements PlacedRole {
       view: roleView,
       requestsStrict: (isStrict) => this.#requestsStrict(isStrict),
       isPresumedStrict: definition.strict === true || deps.setup.missesRegistry,
+      hasRegistry: () => deps.setup.hasRegistry,
       wasStrict: this.#store?.isStrict === true,
       ledgerDeps,
     });

@@ -9,6 +9,7 @@ export interface RoleModeDeps {
   readonly requestsStrict: (isStrict: boolean) => boolean;
   /** The mode that `requestsStrict` is given before the role has one. */
   readonly isPresumedStrict: boolean;
+  readonly hasRegistry: () => boolean;
   /** True if the data directory records that the role was strict. */
   readonly wasStrict: boolean;
   readonly ledgerDeps: () => RegistryLedgerDeps;
@@ -97,15 +98,17 @@ export class RoleMode {
     // Leaving strict mode takes two steps: a node voids all claims in the registry (`endClaims`), and each node then
     // sees `ledger.isOver`. The cases below are:
     // 1. The claims are void and all nodes agree, so strict mode ends here. It also ends without the registry if no
-    //    replicas were ever listed and another node is against strict mode.
+    //    replicas were ever listed, and another node is against strict mode or all agree and there is no registry.
     // 2. The claims are void, but some node still requests strict mode, so it continues with a new ledger.
     // 3. The nodes agree to switch, so this node voids the claims.
-    const mayEnd =
-      (allRequestOtherMode && ledger.isOver) ||
-      (!this.hasListedReplicas && this.#isAnyPeerAgainstStrict && !this.#mustBeStrict);
-    if (mayEnd) this.ledger = undefined;
+    if ((allRequestOtherMode && ledger.isOver) || this.#mayEndUnlisted(allRequestOtherMode)) this.ledger = undefined;
     else if (ledger.isOver && this.#peerRows.length > 0) this.#createLedger();
     else if (maySwitch || (allRequestOtherMode && this.isMixed && !ledger.hasReplicas)) ledger.endClaims();
+  }
+
+  #mayEndUnlisted(allRequestOtherMode: boolean): boolean {
+    if (this.hasListedReplicas || this.#mustBeStrict) return false;
+    return this.#isAnyPeerAgainstStrict || (allRequestOtherMode && !this.#deps.hasRegistry());
   }
 
   /** Updates `#objectors`. Returns true if all present nodes request the other mode. */

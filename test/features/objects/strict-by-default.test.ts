@@ -171,16 +171,34 @@ describe('objects without any option', () => {
 
     it('need no option on one machine, and become strict when voters join', async () => {
       sim.isOneMachine = true;
-      await startHosts(['w1']);
+      await startHosts(['w1'], { seeds: ['w1:7700', 'a:7700'] });
       assert.deepEqual([await add('w1', 1), await isStrict('w1')], [[1], false]);
       await start(['a'], oneVoter);
       await sim.pass(10_000);
       assert.deepEqual([await add('w1', 1), await isStrict('w1')], [[2], true]);
     });
 
+    it('wait on one machine for seeds that are down, instead of starting empty', async () => {
+      sim.isOneMachine = true;
+      await startHosts(dataNodes, threeVoters);
+      assert.deepEqual(await add('a', 1), [1]);
+      await stop(...dataNodes);
+      await startHosts(['w1']);
+      assert.deepEqual(await add('w1', 1), ['failed']);
+      await start(dataNodes, threeVoters);
+      assert.deepEqual(await add('w1', 1), [2]);
+    });
+
+    it('serve on one machine as soon as a seed turns out to have no data', async () => {
+      sim.isOneMachine = true;
+      await startHosts(['w1', 'w2']);
+      await start(['a']);
+      assert.deepEqual([await add('w1', 1), await add('w2', 1), await isStrict('w1')], [[1], [2], false]);
+    });
+
     it('keep serving on one machine after the start of a data node was refused', async () => {
       sim.isOneMachine = true;
-      await startHosts(['w1']);
+      await startHosts(['w1'], { seeds: ['w1:7700', 'a:7700'] });
       assert.deepEqual(await add('w1', 1), [1]);
       const withoutVoters = { data: '/data', seeds: ['w1:7700'], registry: {} };
       await assert.rejects(start(['a'], withoutVoters), /has found no voter/);

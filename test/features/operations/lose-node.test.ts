@@ -6,6 +6,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 const counter = defineObject('counter', {
   slots: 4,
   strict: true,
+  copies: 2,
   state: { count: 0 },
   methods: { add: ({ state }) => ++state.count },
 });
@@ -13,7 +14,7 @@ const counter = defineObject('counter', {
 /** One voter that holds no objects, and two nodes that hold all of them. */
 async function prepare(): Promise<{ cluster: SimCluster; lose: (node: string, yes: boolean) => Promise<LossReport> }> {
   const cluster = new SimCluster(1, ['v', 'a', 'b', 'c', 'd']);
-  await cluster.settle(cluster.start('v', { data: 'data', registry: { voters: ['v:7700'] } }));
+  await cluster.settle(cluster.start('v', { registry: { voters: ['v:7700'] } }));
   await startReplicas(cluster, 'a', 'b');
   const target = { node: 'v', timeoutMs: 10_000 };
   return {
@@ -33,6 +34,7 @@ describe('a node that is declared lost', () => {
     const { cluster, lose } = await prepare();
     const add = (): Promise<number> => cluster.settle(cluster.node('v').objects.get(counter, 'x').add());
     await cluster.settle(cluster.node('a').streams.define('plain'));
+    await cluster.settle(cluster.node('v').streams.open('plain'));
     assert.equal(await add(), 1);
     for (const name of ['a', 'b']) cluster.kill(name, 'reset');
     await cluster.pass(30_000);

@@ -99,7 +99,7 @@ export function explainMissingVoters({ address, peers }: Pick<NodeSetup, 'addres
     return `this node has a data directory and expects other nodes, but has found no voter of the registry. If no other node has a data directory, add \`registry: true\`. ${threeVoters}`;
   }
   return (
-    `this node and ${other.name} both have a data directory, and several such nodes need the same voters. ${threeVoters}. ` +
+    `this node and ${other.name} both have a data directory, and several such nodes need the same voters. ${threeVoters}, and see "Grow from one node to three" in the production guide. ` +
     'For one replica, add `registry: true` to the node that has run first. ' +
     `If ${other.name} belongs to another project, give this node a \`label\` of its own`
   );
