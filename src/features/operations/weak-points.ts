@@ -174,9 +174,11 @@ function checkRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): 
   }
   if (strict || isLossless) return [];
   const message = 'if both halves of a partition change the same key, the change of one is dropped';
-  return [
-    { subject, message, remedy: 'run three voters with data folders, and do not define it with `strict: false`' },
-  ];
+  const remedy =
+    role === 'mqtt'
+      ? 'run the broker on three voters with data folders'
+      : 'run three voters with data folders, and do not define it with `strict: false`';
+  return [{ subject, message, remedy }];
 }
 
 const roleWords: ReadonlyMap<string, string> = new Map([
