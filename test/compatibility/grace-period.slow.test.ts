@@ -39,7 +39,7 @@ describe(`a follower of ${previousRelease.version} during a grace period`, funct
     };
     const leader = await start('today');
     const apply = async (events: number): Promise<void> => {
-      const text = `{ kind: stream, name: journal, copies: 2, retention: { events: ${events} } }`;
+      const text = `{ kind: stream, name: journal, copies: 2, strict: false, retention: { events: ${events} } }`;
       await leader.resources.wait((await leader.resources.apply([{ file: 'journal.yaml', text }])).revision, 60_000);
     };
     const written: number[] = [];
