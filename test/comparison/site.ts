@@ -160,6 +160,8 @@ export class Site {
     return this.sim.start(name, {
       ...this.#memberOptions(),
       data: '/data',
+      // The side whose runs are in the registry has fewer voters, and must keep the same replicas.
+      ...(this.voters.length < 3 && { copies: 3 }),
       accounts,
       tags: { role: 'server' },
     });
