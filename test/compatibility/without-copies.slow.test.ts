@@ -59,7 +59,7 @@ describe(`the data directories of ${previousRelease.version} without the option 
   it('find a voter of the previous release that starts later', async () => {
     await using workshop = new Workshop(['a', 'b']);
     const waiting = Promise.withResolvers<void>();
-    const logger = { ...quiet, warn: (text: string) => void (text.includes('start waits') && waiting.resolve()) };
+    const logger = { ...quiet, warn: (text: string) => text.includes('start waits') && waiting.resolve() };
     const starting = workshop.start('b', today, { logger });
     await Promise.race([waiting.promise, starting]);
     await Promise.all([starting, workshop.start('a', old, { registry: true, copies: 1 })]);

@@ -37,15 +37,7 @@ export const ownVoterOf = perNode('own voter', () => ({ isOwnVoter: false }));
  */
 export async function settleVoters(host: Host): Promise<void> {
   if (host.storage === undefined) return;
-  let choice = chooseVoters(readSetup(host));
-  if (choice.kind === 'wait') {
-    host.environment.logger.warn(`the start waits for other nodes: ${choice.reason}`);
-    choice = await waitForChoice(host, waitMsMax, ({ kind }) => kind !== 'wait');
-  }
-  if (choice.kind === 'refuse' && readPeers(host).some(mayBeSilentVoterOf040)) {
-    const later = await waitForChoice(host, voterRowDelayMsOf040, ({ kind }) => kind === 'use');
-    if (later.kind === 'use') choice = later;
-  }
+  const choice = await awaitChoice(host);
   if (choice.kind === 'wait' || choice.kind === 'refuse') throw new ClusterError('invalid-options', choice.reason);
   const setup = readSetup(host);
   const replicas = choice.kind === 'found' ? 1 : choice.replicas;
@@ -56,6 +48,19 @@ export async function settleVoters(host: Host): Promise<void> {
     stopAtSecondRegistry(host);
   } else if (!hasOption && hasMetVoters(setup)) rememberReplicas(host, replicas);
   if (setup.copies === undefined && replicas === 1) warnOfMoreVoters(host);
+}
+
+async function awaitChoice(host: Host): Promise<VoterChoice> {
+  let choice = chooseVoters(readSetup(host));
+  if (choice.kind === 'wait') {
+    host.environment.logger.warn(`the start waits for other nodes: ${choice.reason}`);
+    choice = await waitForChoice(host, waitMsMax, ({ kind }) => kind !== 'wait');
+  }
+  if (choice.kind === 'refuse' && readPeers(host).some(mayBeSilentVoterOf040)) {
+    const later = await waitForChoice(host, voterRowDelayMsOf040, ({ kind }) => kind === 'use');
+    if (later.kind === 'use') choice = later;
+  }
+  return choice;
 }
 
 /** Returns the first choice that `isFinal`, or else the last one within `waitMs`. */

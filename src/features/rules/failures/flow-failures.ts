@@ -1,4 +1,4 @@
-import { type ClusterError, readField } from '../../../base/errors.ts';
+import type { ClusterError } from '../../../base/errors.ts';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.ts';
 import type { FlowPlan, StepPlan } from '../flow/flow-plan.ts';
 import type { DeadLetter, ExplainedLetter, Notice } from './dead-letter.ts';
@@ -35,6 +35,8 @@ export interface FlowFailures {
 }
 
 /** The steps of a running rule find it in their context. Those of a dry run have none. */
-export function findFlowFailures(context: RuleContext): FlowFailures | undefined {
-  return readField(context, 'flow') as FlowFailures | undefined;
+export function findFlowFailures(
+  context: RuleContext & { readonly flow?: FlowFailures | undefined },
+): FlowFailures | undefined {
+  return context.flow;
 }
