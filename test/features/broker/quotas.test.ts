@@ -327,7 +327,7 @@ describe('a broker whose queues fill the heap', () => {
   });
 
   for (const [kind, options] of [
-    ['replicas', { copies: 3 }],
+    ['replicas', { copies: 3, hasDisk: true }],
     ['one disk', { hasDisk: true }],
   ] as const) {
     it(`blocks another login indefinitely with ${kind}`, async () => {
