@@ -95,7 +95,7 @@ describe('the status of a cluster', function status() {
     assert.match(await send(1, {}), /^events of rule r stopped/);
     assert.equal(await send(10, { level: 0 }), '');
     assert.match(await send(3, {}), /^events of rule r stopped/);
-    await apply('where: value.level > 1, call: { service: absent, method: run }');
+    await apply('where: value.level > 1, call: { service: absent, method: run }, retry: { attempts: 1 }');
     assert.equal(await send(100, { level: 0 }), '');
     assert.match(await send(3, { level: 2 }), /^actions of rule r stopped/);
     assert.match(await send(100, { level: 0 }), /^actions of rule r stopped/);

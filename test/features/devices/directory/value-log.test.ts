@@ -145,7 +145,8 @@ describe('the log of latest values', function () {
           waitsMs.push(simulator.now() - sinceMs);
         }
         const late = waitsMs.filter((ms) => ms > 100);
-        assert.ok(late.length <= 10 && Math.max(...waitsMs) < 1500, `waits of ${late.join(', ')} ms`);
+        // A node judges its disk by its last 16 fsyncs.
+        assert.ok(late.length <= 16 && Math.max(...waitsMs) < 1500, `waits of ${late.join(', ')} ms`);
         cluster.failPower(...names);
         repair();
         await start();

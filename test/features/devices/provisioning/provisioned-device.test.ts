@@ -139,7 +139,7 @@ describe('a device with the real services', function suite() {
     await site.load(site.start('a', { registry: site.registry, data: 'data', logger: false }));
     await site.untilStates(/"ready"/);
     await startBrokers(site, options);
-    await site.load(site.pass(30_000));
+    await site.pass(30_000);
     const [old, fresh] = [await join(site, `p/d:${first}`), await join(site, `p/d:${secret}`)];
     assert.deepEqual([old.state, fresh.state, (await knock(site, 'p/d')).state], ['connected', 'connected', 'away']);
     await site.pass(oldUntilMs - site.node('a').parts.clock.wallMs() + 100);

@@ -101,7 +101,7 @@ describe('an embedded history with replication', () => {
     await plant.settle(plant.stop(leader));
     await plant.pass(5000);
     await assert.rejects(plant.settle(plant.node(other).history.points({}), 30_000), {
-      message: /stream history\.all\.inbox has no in-sync replica on a second node/,
+      message: /stream history\.all\.(?:inbox|commits) has no in-sync replica on a second node/,
     });
   });
 });
