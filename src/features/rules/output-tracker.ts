@@ -62,7 +62,6 @@ export class OutputTracker {
    * array literal in the old generation, which would promote all of its contents too.
    */
   #allStored: Promise<boolean> | undefined;
-  #isClosed = false;
 
   /** Each step is listed in `openSteps` until its target has stored the output. */
   constructor(deps: OutputTrackerDeps, openSteps?: LiveList<OpenStep>) {
@@ -72,13 +71,7 @@ export class OutputTracker {
 
   /** Returns the tracker of a message. Only messages whose outputs must survive a failure of this node have one. */
   static find(message: RuleMessage & { readonly [outputsKey]?: OutputTracker }): OutputTracker | undefined {
-    const tracker = message[outputsKey];
-    return tracker === undefined || tracker.#isClosed ? undefined : tracker;
-  }
-
-  /** Hides the tracker from the steps that run later. The outputs that it has already are still retried and awaited. */
-  close(): void {
-    this.#isClosed = true;
+    return message[outputsKey];
   }
 
   /** Returns a copy of the message that carries this tracker, to be passed to the actions. */

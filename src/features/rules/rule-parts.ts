@@ -54,13 +54,14 @@ export type Tenancy =
 export type Durability =
   /** The rule runs on a bus without a node, so it receives no acknowledged events. */
   | { readonly kind: 'standalone' }
-  /**
-   * - `durable`: an output is not finished until the streams, bridges and rules that receive it have stored it.
-   * - `diskless`: this node has no data directory, and gets acknowledged events only if the cluster has one. Only a
-   *   stateless rule tracks outputs, and only those that it sends immediately for such an event.
-   */
+  /** An output is not finished until the streams, bridges and rules that receive it have stored it. */
   | {
-      readonly kind: 'durable' | 'diskless';
+      readonly kind: 'durable';
+      /**
+       * False until the cluster has a data node, which need not be this one. Until then, the rule gets no acknowledged
+       * events, and neither stores events nor tracks outputs.
+       */
+      readonly hasData: () => boolean;
       readonly sink: RuleSink;
       readonly createOutputs: (openSteps?: LiveList<OpenStep>) => OutputTracker;
     };
@@ -116,6 +117,11 @@ export function findQuota({ tenancy }: RuleParts): TenantQuota | undefined {
   return tenancy.kind === 'tenant' ? tenancy.quota : undefined;
 }
 
+/** Returns a tracker for the outputs of one message, or `undefined` in a cluster without data. */
+export function createTracker({ durability }: RuleParts): OutputTracker | undefined {
+  return durability.kind === 'durable' && durability.hasData() ? durability.createOutputs() : undefined;
+}
+
 /**
  * Returns the dependencies of a `KeyedRule`, which keeps replicated data per key on the node that owns the key. A
  * stateful rule uses one for its state, and a stateless rule for the events whose actions have not finished.
@@ -124,7 +130,7 @@ export function partsToKeyedDeps(
   parts: RuleParts,
   cluster: RuleCluster | undefined,
 ): Omit<KeyedRuleDeps, 'joins' | 'run'> {
-  const { deps, tenancy, durability } = parts;
+  const { deps, tenancy } = parts;
   const { codec, heapLimitBytes } = ruleHostOf(parts);
   return {
     ...parts.options,
@@ -134,7 +140,7 @@ export function partsToKeyedDeps(
     capacity: heapToCapacity(heapLimitBytes),
     cluster,
     hasWaitingRequest: () => tenantRequestsOf(deps.clock).hasWaiting(parts.cancel),
-    createOutputs: durability.kind === 'durable' ? durability.createOutputs : undefined,
+    createOutputs: () => createTracker(parts),
     ...(tenancy.kind === 'tenant'
       ? { quota: tenancy.quota }
       : { scheduler: tenancy.queue.scheduler, outputScheduler: tenancy.queue.outputScheduler }),

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { BusApi } from '../../cluster/bus/api.ts';
 import type { Sinks } from '../../state/sinks/api.ts';
+import type { ClusterData } from '../../state/sinks/api/cluster-data.ts';
 import type { RuleServices } from './api/rule-services.ts';
 import type { RuleCounters } from './api.ts';
 import type { RuleFailure } from './rule-monitor.ts';
@@ -25,11 +26,8 @@ export interface RuleRunnerDeps {
   readonly host?: RuleHost;
   /** Undefined if the rules run outside a node. */
   readonly sinks?: RuleSinks | undefined;
-  /**
-   * True if the node has no data directory. Its rules accept acknowledged reports, but store
-   * nothing extra for them.
-   */
-  readonly isDiskless?: boolean;
+  /** Says whether some node of the cluster has a data directory. If it is missing, the rules assume that one has. */
+  readonly clusterData?: Pick<ClusterData, 'state' | 'listen'> | undefined;
 }
 
 /** How rules run. */

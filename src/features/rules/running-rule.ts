@@ -69,7 +69,7 @@ type YieldedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | u
  * ## Three independent modes
  *
  * - `Tenancy`: a tenant's rule runs within a quota, while long work of the operator's rule yields. It never changes.
- * - `Durability`: what an acknowledgement waits for. It never changes.
+ * - `Durability`: what an acknowledgement waits for. It changes only when the cluster gets its first data node.
  * - `Processor`: stateless or stateful. A new version can change it.
  *
  * ## The stages of an event, and where it can wait
@@ -163,6 +163,8 @@ export class RunningRule {
     this.#processor = this.#stateless;
     this.pause(false);
     if (quota) this.#cancel.listen(quota.suspension.changes.add(() => this.pause(this.#isPausedByUser)));
+    const { clusterData } = deps;
+    if (clusterData && clusterData.state !== 'present') this.#cancel.listen(clusterData.listen(this.#onClusterData));
   }
 
   get rule(): CompiledRule {
@@ -179,7 +181,7 @@ export class RunningRule {
    * version keeps running.
    */
   async run(next: CompiledRule): Promise<void> {
-    const { deps, options, tenancy, durability } = this.#parts;
+    const { deps, options, tenancy } = this.#parts;
     for (const warning of next.findWarnings()) {
       deps.logger.warn('a rule is doubtful', { file: next.file, doubt: warning });
     }
@@ -193,11 +195,7 @@ export class RunningRule {
     if (!hasSameTopics(this.rule, next) && tenancy.queue.isBusy) await tenancy.queue.drain(options.drainMs);
     await this.#switchTo(next, actions, joins, cluster);
     await this.messages.use(notifySteps);
-    if (durability.kind === 'standalone') return;
-    await durability.sink.use(
-      next,
-      this.#listKeyedStores().map(({ role }) => role),
-    );
+    await this.#registerSink();
   }
 
   /**
@@ -429,7 +427,7 @@ export class RunningRule {
     return { kind: 'tenant', quota, queue, openEvents: new OpenEvents(clock, quota) };
   }
 
-  #createDurability({ sinks, clock, isDiskless }: RuleRunnerDeps, quota: TenantQuota | undefined): Durability {
+  #createDurability({ sinks, clock, clusterData }: RuleRunnerDeps, quota: TenantQuota | undefined): Durability {
     if (sinks === undefined) return { kind: 'standalone' };
     const sink = new RuleSink(
       { sinks, clock, monitor: this.monitor },
@@ -439,13 +437,13 @@ export class RunningRule {
     );
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     const deps = { sinks, clock, cancel: this.#cancel, tenant: quota?.budget.tenant, refused };
-    const kind = isDiskless === true ? 'diskless' : 'durable';
-    return { kind, sink, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
+    const hasData = (): boolean => (clusterData?.state ?? 'present') === 'present';
+    return { kind: 'durable', sink, hasData, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
   }
 
   #openProcessor(next: CompiledRule, cluster: RuleCluster | undefined): Processor {
     if (next.role === undefined) {
-      this.#stateless.prepare(next, cluster);
+      if (cluster !== undefined) this.#stateless.prepare(next, cluster);
       return this.#stateless;
     }
     const current = this.#processor.kind === 'stateful' ? this.#processor : undefined;
@@ -462,6 +460,30 @@ export class RunningRule {
   #listKeyedStores(): readonly KeyedRule[] {
     return [this.keyed, this.#stateless.storedRole].filter((role) => role !== undefined);
   }
+
+  /**
+   * Registers the current version as a sink, with the roles that data nodes must replicate. The store of events is
+   * still missing if the first data node has appeared since that version began to start.
+   */
+  async #registerSink(): Promise<void> {
+    if (this.#missesStore) {
+      const cluster = await ruleHostOf(this.#parts).cluster?.();
+      if (this.#sinkStopped !== undefined) return;
+      this.#stateless.prepare(this.rule, cluster);
+    }
+    const roles = this.#listKeyedStores().map(({ role }) => role);
+    await this.#sink?.use(this.rule, roles);
+  }
+
+  get #missesStore(): boolean {
+    return this.#stateless.storedRole === undefined && this.#stateless.storesEvents(this.rule);
+  }
+
+  /** A rule without subscriptions has not started yet, so its `run` registers it. */
+  readonly #onClusterData = (): void => {
+    if (this.#subscriptions.size === 0 || !this.#missesStore) return;
+    this.#registerSink().catch((error: unknown) => this.monitor.report(error));
+  };
 
   // Switching to a new version.
 

@@ -23,8 +23,7 @@ import { StoredEvents } from './state/stored-events.ts';
  * - if all actions send synchronously (`to`, `stream`, `bridge`): when their targets have stored the outputs. The rule
  *   stores nothing, because the sender retries if this node dies first.
  * - if an action can wait (`http`, `delay`): when the replicas have the event itself (see `StoredEvents`). The actions
- *   run afterwards, because they may take longer than a device waits. A node without a data directory stores no event.
- *   It waits for the outputs that are sent synchronously, and the other actions continue as for a plain event.
+ *   run afterwards, because they may take longer than a device waits.
  *
  * A rule has this processor for its whole lifetime. Running actions and stored events still need it after a change to a
  * stateful version.
@@ -69,7 +68,8 @@ export class StatelessProcessor {
    * stateless.
    */
   storesEvents({ role, mayWait }: CompiledRule): boolean {
-    return this.#parts.durability.kind === 'durable' && role === undefined && mayWait;
+    const { durability } = this.#parts;
+    return durability.kind === 'durable' && role === undefined && mayWait && durability.hasData();
   }
 
   /** Opens the replicated store, if the next version is the first that stores events. */
@@ -113,7 +113,10 @@ export class StatelessProcessor {
   runAcknowledged(event: RuleEvent, id: string): Promise<void> | undefined {
     const { durability } = this.#parts;
     const { rule } = this.#parts.version();
-    if (this.storesEvents(rule)) return this.#storedEvents?.add(event, `${rule.name}/${id}`);
+    if (durability.kind === 'durable' && rule.mayWait) {
+      if (this.#storedEvents === undefined) throw new ClusterError('unavailable', 'the rule cannot store events yet');
+      return this.#storedEvents.add(event, `${rule.name}/${id}`);
+    }
     this.#checkCapacity(event);
     if (durability.kind === 'standalone') return void this.runPlain(event);
     return this.#runAndAwaitOutputs({ ...event, id: `${rule.name}/${id}` }, durability.createOutputs(this.#openSteps));
@@ -156,16 +159,15 @@ export class StatelessProcessor {
   async #runAndAwaitOutputs(event: RuleEvent, outputs: OutputTracker): Promise<void> {
     const { tenancy, cancel, monitor } = this.#parts;
     monitor.counters.matched += 1;
-    const { rule, runActions } = this.#parts.version();
+    const { runActions } = this.#parts.version();
     const running = runActions(outputs.attach(event));
-    if (rule.mayWait) outputs.close();
     if (running !== undefined) void this.#trackRunning(running);
     const load = this.#load;
     load.storing += 1;
     const closeOpenEvent = tenancy.kind === 'tenant' ? tenancy.openEvents.add(findFillMax(event.headers)) : undefined;
     // `outputs` tracks only what was sent so far. An action that has yielded in a long expression has not sent anything
     // yet, so wait for it first, or the event would be acknowledged too early.
-    const hasPaused = !rule.mayWait && tenancy.kind === 'operator' && tenancy.queue.scheduler.isPausing;
+    const hasPaused = tenancy.kind === 'operator' && tenancy.queue.scheduler.isPausing;
     if (hasPaused) await running;
     const isStored = !(hasPaused && cancel.cancelled) && (await outputs.whenStored());
     load.storing -= 1;

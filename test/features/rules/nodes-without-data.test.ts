@@ -8,6 +8,7 @@ import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts
 import { yamlToRules } from '../../testing/scenarios/rules/sim-rules.ts';
 
 const http = "http: { url: 'http://erp.test/x' }";
+const smallStream = { retention: { events: 1, untilAcknowledged: true }, whenFull: 'refuse' } as const;
 
 describe('a node without data, in a cluster with data', () => {
   let cluster: SimCluster;
@@ -22,16 +23,31 @@ describe('a node without data, in a cluster with data', () => {
     await cluster.pass(1000);
   });
 
-  for (const actions of ['stream: out', `stream: out, ${http}`]) {
-    it(`acknowledges a report only when the stream has the output of its rule: ${actions}`, async () => {
-      const retention = { events: 1, untilAcknowledged: true };
-      const out = await cluster.settle(dataNode.streams.define('out', { retention, whenFull: 'refuse' }));
+  it('acknowledges a report only when the stream has the output of its rule', async () => {
+    const out = await cluster.settle(dataNode.streams.define('out', smallStream));
+    await startRule(worker, 'stream: out');
+    assert.equal(await report(1), 'kept');
+    assert.equal(await report(2), 'retry');
+    await cluster.settle(out.consumer('reader').acknowledge(1));
+    await cluster.pass(5000);
+    assert.deepEqual(await readValues('out'), [2]);
+  });
+
+  for (const [kind, actions] of [
+    ['a stateless', `stream: out, ${http}`],
+    ['a stateful', 'window: { count: 1 }, aggregate: { total: { sum: value } }, select: total, stream: out'],
+  ] as const) {
+    it(`loses no output of ${kind} rule that waits for a full stream when it crashes`, async () => {
+      const out = await cluster.settle(dataNode.streams.define('out', smallStream));
+      await cluster.settle(out.append(0));
       await startRule(worker, actions);
       assert.equal(await report(1), 'kept');
-      assert.equal(await report(2), 'retry');
+      await cluster.pass(1000);
+      cluster.kill('w', 'reset');
       await cluster.settle(out.consumer('reader').acknowledge(1));
-      await cluster.pass(5000);
-      assert.deepEqual(await readValues('out'), [2]);
+      await startRule(await cluster.settle(cluster.start('w2')), actions);
+      await cluster.pass(30_000);
+      assert.deepEqual(await readValues('out'), [1]);
     });
   }
 
@@ -45,9 +61,9 @@ describe('a node without data, in a cluster with data', () => {
     assert.deepEqual(await readValues('out'), [1, 2]);
   });
 
-  it('turns an action that waits for a retry into a dead letter when its rule stops', async () => {
+  it('turns the waiting action of a plain event into a dead letter when its rule stops', async () => {
     const started = await startRule(worker, http);
-    assert.equal(await report(1), 'kept');
+    dataNode.bus.publish('/in', 1);
     await cluster.pass(1000);
     await cluster.settle(started.stop());
     assert.partialDeepStrictEqual(await readValues('rule.r.dead'), [{ action: 'http', event: { value: 1 } }]);
@@ -79,5 +95,30 @@ describe('a node without data, in a cluster with data', () => {
   async function readValues(name: string): Promise<readonly unknown[]> {
     const stream = await cluster.settle(dataNode.streams.open(name));
     return cluster.settle(Array.fromAsync(stream.read({ untilNow: true }), ({ value }) => value));
+  }
+});
+
+describe('the pending action of a rule that only a node without data runs', () => {
+  for (const voters of [['a'], ['a', 'b', 'c']]) {
+    for (const first of ['data nodes', 'rule'] as const) {
+      it(`survives a crash, with ${voters.length} data nodes and the ${first} started first`, async () => {
+        const cluster = new SimCluster(1, ['w1', ...voters]);
+        const requests: string[] = [];
+        const startWorker = async (name: string, status: number): Promise<void> => {
+          const worker = await cluster.settle(cluster.start(name));
+          actionServicesOf(worker).fetch = async () => (requests.push(name), { status, body: '' });
+          await cluster.settle(startRunner(worker, yamlToRules(`{ name: r, from: /in, ${http} }`, worker.parts.clock)));
+        };
+        if (first === 'rule') await startWorker('w1', 503);
+        await cluster.settle(Promise.all(voters.map((name) => cluster.start(name, withReplication(voters)))));
+        if (first === 'data nodes') await startWorker('w1', 503);
+        else await cluster.pass(3000);
+        assert.equal((await cluster.settle(nodeSinksOf(cluster.node('a')).keep('/in', 1))).kind, 'kept');
+        cluster.kill('w1', 'reset');
+        await startWorker('w2', 200);
+        await cluster.pass(60_000);
+        assert.equal(requests.filter((name) => name === 'w2').length, 1);
+      });
+    }
   }
 });

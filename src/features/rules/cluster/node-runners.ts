@@ -10,7 +10,6 @@ import type { CompiledRule } from '../rule-reader.ts';
 import { RuleRunner } from '../rule-runner.ts';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.ts';
 import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.ts';
-import { hasDataOption } from '../../../host/replication-factor.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.ts';
 import { actionServicesOf } from './action-services.ts';
@@ -23,8 +22,9 @@ import { joinRuleCluster } from './rule-cluster.ts';
 import { serveRules } from './rule-service.ts';
 import { healthOf } from '../../../host/node-health.ts';
 import { lagsOf } from '../../../host/lags.ts';
-import { hostOf, perNode } from '../../../host/host-of.ts';
+import { perNode } from '../../../host/host-of.ts';
 import { runningRulesOf } from '../../../host/running-rules.ts';
+import { clusterDataOf } from '../../../state/sinks/api/cluster-data.ts';
 import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import { toClusterName } from '../../../base/tenant-names.ts';
 import { logRuleFailure } from '../../devices/api/device-attributes.ts';
@@ -104,8 +104,7 @@ export async function startRunner(
     services: actionServicesOf(node),
     // A rule registers here so that a device's report is acknowledged only after the rule has accepted it.
     sinks: nodeSinksOf(node),
-    // Without a data directory, a rule stores nothing extra for the reports that it accepts.
-    isDiskless: !hasDataOption(hostOf(node).options),
+    clusterData: clusterDataOf(node),
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),

@@ -29,7 +29,7 @@ type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly hos
  * unavailable to tenants until it is translated here.
  */
 export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access, 'findTenant'>): RuleRunnerDeps {
-  const { bus, clock, logger, services, sinks, isDiskless = false, host } = deps;
+  const { bus, clock, logger, services, sinks, clusterData, host } = deps;
   return {
     bus: meterDeliveries(toTenantBus(bus, tenant), clock, tenant),
     clock,
@@ -38,7 +38,7 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
       tenantRequestsOf(clock).run(tenant, request, send),
     ),
     sinks: sinks && toTenantSinks(sinks, tenant),
-    isDiskless,
+    clusterData,
     host: { ...host, openMap: async () => refuse('read a shared map') },
   };
 }

@@ -154,13 +154,12 @@ export class DefaultRetries {
 
   /** Detaches the action if there is capacity. Returns false if it must not wait. */
   #prepareToWait(step: RetriedStep, message: RuleMessage): boolean {
-    const { options, deps, cancel, durability } = this.#parts;
+    const { options, deps, cancel } = this.#parts;
     const run = ActionRun.find(message);
     if (run === undefined || run.isReplay) return false;
     // A concurrency of 1 guarantees order, so nothing may overtake.
     if (run.isDetached || options.concurrencyMax === 1) return true;
-    // On a node without data, the tracker holds up a device and not a stored event, so it must not wait for retries.
-    const tracker = durability.kind === 'durable' ? OutputTracker.find(message) : undefined;
+    const tracker = OutputTracker.find(message);
     const account = findQuota(this.#parts)?.steps;
     const bytes = waitingBytes + messageToHeapBytes(message);
     const fits =

@@ -5,11 +5,10 @@ import { sleep } from '../../../base/time/waiting.ts';
 import { quotaRetryMs } from '../../../expression/budget.ts';
 import type { RuleMessage } from '../api.ts';
 import type { RuleReplay } from '../cluster/rule-results.ts';
-import { findQuota, type RuleParts } from '../rule-parts.ts';
+import { createTracker, findQuota, type RuleParts } from '../rule-parts.ts';
 import { stateKeyOf } from '../state/alarm-topic.ts';
 import type { ExplainedLetter, StoredLetter, StoredLetters } from './dead-letter.ts';
 import type { DeadLetterWriter } from './dead-letter-writer.ts';
-import { createTracker } from './running-flow.ts';
 
 export interface LetterReplayDeps {
   readonly parts: RuleParts;

@@ -3,7 +3,7 @@ import type { RuleMessage, RuleNode } from '../api.ts';
 import { canCauseCommand, type FlowPlan, listSteps, type StepPlan } from '../flow/flow-plan.ts';
 import { withOutdated } from '../outdated-messages.ts';
 import { OutputTracker } from '../output-tracker.ts';
-import type { RuleParts } from '../rule-parts.ts';
+import { createTracker, type RuleParts } from '../rule-parts.ts';
 import type { CompiledRule } from '../rule-reader.ts';
 import { isQueued } from '../steps/step-parts.ts';
 import { type ActionFailure, ActionRun } from './action-run.ts';
@@ -169,11 +169,6 @@ export class RunningFlow implements FlowFailures {
     const failedMs = Math.floor(this.#deps.parts.deps.clock.wallMs());
     return { action, failedMs, event: toStoredEvent(message, this.#plan.names), ...(done.length > 0 && { done }) };
   }
-}
-
-/** Returns a tracker for work that no stored event stands behind, or `undefined` on a node without data. */
-export function createTracker({ durability }: RuleParts): OutputTracker | undefined {
-  return durability.kind === 'durable' ? durability.createOutputs() : undefined;
 }
 
 function ignore(): void {

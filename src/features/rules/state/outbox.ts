@@ -37,8 +37,8 @@ export interface OutboxDeps extends Pick<BacklogOutputsDeps, 'expired'> {
   readonly concurrencyMax: number;
   /** Runs the actions for an output. Never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
-  /** Set on a data node: the record of an output then stays until everything that its actions sent is stored. */
-  readonly createOutputs?: (() => OutputTracker) | undefined;
+  /** With a tracker, the record of an output stays until everything that its actions sent is stored. */
+  readonly createOutputs?: (() => OutputTracker | undefined) | undefined;
   /** No output starts while this returns true. */
   readonly isHeld?: (() => boolean) | undefined;
   /** Called when `sweep` has records to delete. */

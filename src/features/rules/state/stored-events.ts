@@ -4,8 +4,8 @@ import { KeyedRule, type KeyedRuleDeps } from './keyed-rule.ts';
 import { RuleJoins } from './rule-joins.ts';
 
 /**
- * Lets a stateless rule acknowledge an event before its actions have run, without losing it in a crash. On a data
- * node, the event is stored until its steps have completed.
+ * Lets a stateless rule acknowledge an event before its actions have run, without losing it in a crash. The event
+ * is stored until its steps have completed, on the data nodes if this node has no data directory.
  *
  * The storage is that of stateful rules, `KeyedRule`, which spreads keys over *slots* that each have one owner node. An
  * event goes into a slot of the node that received it, so its steps run where the rule's `placement` says. After a
@@ -24,7 +24,12 @@ export class StoredEvents {
   constructor(deps: Omit<KeyedRuleDeps, 'joins'>, plan: RulePlan) {
     const joins = new RuleJoins(undefined);
     // The sides of a partition only add events, so merging them loses nothing.
-    const role = { name: `rule-steps/${plan.name}`, storesEvents: true, isLossless: true } as const;
+    const role = {
+      name: `rule-steps/${plan.name}`,
+      storesEvents: true,
+      isLossless: true,
+      onDataNodes: 'joined',
+    } as const;
     this.keyed = new KeyedRule({ ...deps, joins: () => joins }, plan, role);
     this.#keys = this.keyed.findSlotKeys();
   }
