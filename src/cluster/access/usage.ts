@@ -257,6 +257,12 @@ export class Usage {
     return refusal ?? (this.#isHeapExhaustedFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined);
   }
 
+  /** True if a quota leaves no room for one more. Unlike `findRefusal`, it ignores the heap and reports nothing. */
+  isAtQuota({ owner, quotas, part }: Payer, kind: ResourceKind): boolean {
+    if (this.countHeld(owner, kind) >= (quotas[quotaNames[kind]] ?? Infinity)) return true;
+    return part !== undefined && this.isAtQuota(part, kind);
+  }
+
   #findQuotaRefusal(payer: Payer, kind: ResourceKind, amount: number): UsageRefusal | undefined {
     const limit = quotaNames[kind];
     const max = payer.quotas[limit];

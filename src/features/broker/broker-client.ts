@@ -130,6 +130,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#deps.connection.scheme;
   }
 
+  get hasReasonCodes(): boolean {
+    return this.#deps.terms.level === 5;
+  }
+
   /**
    * The client's Receive Maximum, less the device commands in flight. Commands have priority, because their callers are
    * waiting.

@@ -4,7 +4,9 @@ import { connect } from '../../../src/clients/browser/connect.ts';
 import { createMqttGateway } from '../../../src/index.ts';
 import { key } from '../console/console-fixture.ts';
 import { eventually } from '../process-fixture.ts';
+import { codeOf } from '../real-brokers.ts';
 import { Site } from './site.ts';
+import { tryEach } from './way.ts';
 
 describe('the quotas for what a login holds open', function suite() {
   this.timeout(60_000);
@@ -17,20 +19,13 @@ describe('the quotas for what a login holds open', function suite() {
 
   /** Two clients of one login share two devices, and a client that leaves makes space. */
   async function tryDevices(username: string, url?: string): Promise<void> {
-    const one = await site.connect({ username }, url);
-    let two = await site.connect({ username }, url);
-    /** A report beyond the quota is not acknowledged: its connection is closed, so that it is sent again. */
-    const report = (client: typeof one, id: string): Promise<boolean> =>
-      new Promise((resolve) => {
-        client.once('close', () => resolve(false));
-        client.publish(`boiler/${username}-${id}/report`, '{}', { qos: 1 }, (error) => resolve(!error));
-      });
-    assert.deepEqual([await report(one, 'a'), await report(two, 'b'), await report(two, 'c')], [true, true, false]);
+    const [one, two] = [await site.connect({ username }, url), await site.connect({ username }, url)];
+    const report = async (client: typeof one, id: string): Promise<boolean> =>
+      (await codeOf(client.publishAsync(`boiler/${username}-${id}/report`, '{}', { qos: 1 }))) !== 0x97;
+    assert.equal(await report(one, 'a'), true);
+    assert.deepEqual(await tryEach(['b', 'c', 'b'], (id) => report(two, id)), [true, false, true]);
     await one.endAsync();
-    await eventually('there is room', async () => {
-      two = await site.connect({ username }, url);
-      return (await report(two, 'b')) && report(two, 'c');
-    });
+    await eventually('there is room', () => report(two, 'c'));
   }
 
   it('limit the devices of an account at the broker, by its role', async () => {

@@ -72,7 +72,7 @@ export interface BrokerDevices {
 }
 
 /** The part of a broker client that a `DeviceView` uses. */
-interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
+interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user' | 'hasReasonCodes'> {
   /** Number of commands that may be in flight. */
   readonly commandsMax: number;
   /** Whether a subscription of the client's session matches the topic. */
@@ -156,6 +156,10 @@ export class DeviceView implements DeviceClient {
   /** Extra information from the client's device login, such as whether it may only request its secret. */
   get pass(): DeviceClient['pass'] {
     return findPass(this.#principal);
+  }
+
+  get hasReasonCodes(): boolean | undefined {
+    return this.#client.hasReasonCodes;
   }
 
   get speaksOnlyJson(): boolean {

@@ -100,6 +100,10 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#window = new CommandWindow(deps.commandWindowOptions, () => terms.receiveMax);
   }
 
+  get hasReasonCodes(): boolean {
+    return this.#deps.terms.level === 5;
+  }
+
   /** Extra information from a built-in device login, such as that the client may only request its secret. */
   get pass(): DeviceClient['pass'] {
     return this.#deps.pass;

@@ -116,6 +116,8 @@ export interface DeviceClient {
   readonly takesCommands?: boolean | undefined;
   /** What the login has learned about the client's secret, such as when it was issued. */
   readonly pass?: LoginPass | undefined;
+  /** @internal True if the transport tells the client that a message was refused, as MQTT 5 does. */
+  readonly hasReasonCodes?: boolean | undefined;
   /** @internal Set if the transport queues messages, which it still delivers after the connection has ended. */
   readonly backlog?: ClientBacklog | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */

@@ -62,6 +62,11 @@ export class ClientCharges {
     return this.#holdings.get(client)?.findRefusal('devices') === undefined;
   }
 
+  isAtDeviceQuota(client: DeviceClient): boolean {
+    const holding = this.#holdings.get(client);
+    return holding?.usage.isAtQuota(holding.payer, 'devices') === true;
+  }
+
   /**
    * Counts a device that has connected (1) or disconnected (-1). Its record in the directory remains, and is still
    * charged.

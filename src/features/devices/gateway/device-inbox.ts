@@ -772,13 +772,25 @@ export class DeviceInbox {
 
   #refuseDevice(device: DeviceRef, message: TransportMessage, outcome: MessageOutcome): MessageOutcome {
     const name = `${device.product}/${device.id}`;
-    if (outcome === 'overloaded') {
-      return this.#refuse(message, outcome, `too many devices are connected already; ${name} is one more`);
-    }
+    if (outcome === 'overloaded') return this.#refuseSurplusDevice(name, message);
     if (this.#identity === undefined && this.#deps.needsLogin) {
       return this.#refuseAndClose(message, `${name} did not log in`);
     }
     return this.#refuse(message, outcome, name);
+  }
+
+  /**
+   * A retry closes the connection, and does not help against the quota of a login. So a client that can see the refusal
+   * gets it, and its other devices stay online.
+   */
+  #refuseSurplusDevice(name: string, message: TransportMessage): MessageOutcome {
+    const why = `too many devices are connected already; ${name} is one more`;
+    const client = this.#client;
+    if (client.hasReasonCodes !== true || !this.#deps.charges.isAtDeviceQuota(client)) {
+      return this.#refuse(message, 'overloaded', why);
+    }
+    this.#deps.refuse(client, message.topic, 'overloaded', why);
+    return 'overloaded';
   }
 
   #refuseAndClose(message: TransportMessage, why: string): MessageOutcome {
