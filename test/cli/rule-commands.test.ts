@@ -212,6 +212,7 @@ export const steps = {
       assert.equal(await run(0, 'pause', 'hot', ...at), 'hot is paused on n');
       assert.match(await run(0, 'ls', ...at), /hot on n \(paused on n\): in \d+ = held \d+ \+ out 1/);
       assert.equal(await run(0, 'resume', 'hot', ...at), 'hot runs on n');
+      assert.equal(await run(0, 'resume', 'hot', '--discard', ...at), 'hot runs on n; waiting events deleted: 0');
       assert.match(await run(3, 'tap', 'cold', ...at), /there is no rule cold/);
     } finally {
       clearInterval(reports);

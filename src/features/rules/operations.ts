@@ -21,7 +21,15 @@ import type { Startup } from '../../host/startup.ts';
 import type { ResourceDifference, ResourceSource } from '../../state/resources/api.ts';
 import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.ts';
 import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.ts';
-import type { RuleCheck, RuleInfo, RulePage, RuleReplay, DryRunRequest, TrialResult } from './cluster/rule-results.ts';
+import type {
+  RuleCheck,
+  RuleInfo,
+  RulePage,
+  RulePause,
+  RuleReplay,
+  DryRunRequest,
+  TrialResult,
+} from './cluster/rule-results.ts';
 import { rulesService as rules } from './cluster/service-name.ts';
 import { alarmToLine } from './commands/alarm-lines.ts';
 import { activityToLine, infoToLines, replayToLines, rowToLines, stateToLines } from './commands/rule-lines.ts';
@@ -39,12 +47,11 @@ import { pastOperations } from './dry-run/past-operations.ts';
  */
 type ClusterInput<Fields> = Readonly<Fields> & { readonly here?: boolean };
 type PauseRequest = { name: string; paused: boolean; discard?: boolean };
-type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
 
 const list = defineWire(rules, 'list', call<ClusterInput<{ after?: string; limit?: number }>, RulePage>(idempotent));
 const info = defineWire(rules, 'info', call<ClusterInput<{ name: string; key?: string }>, RuleInfo>(idempotent));
 const replay = defineWire(rules, 'replay', call<ClusterInput<{ name: string; commands?: boolean }>, RuleReplay>());
-const pause = defineWire(rules, 'pause', call<ClusterInput<PauseRequest>, Paused>(idempotent));
+const pause = defineWire(rules, 'pause', call<ClusterInput<PauseRequest>, RulePause>(idempotent));
 /** The live trace of a rule: at most 200 entries a second from each node. */
 const tap = defineWire(rules, 'tap', stream<ClusterInput<{ name: string; summary?: boolean }>, RuleActivity>());
 
@@ -400,8 +407,10 @@ function followRule(input: WireInput<typeof tap>, { node, caller }: OperationReq
 
 async function pauseRule({ call: callService, print }: GuestCommandRuntime, request: PauseRequest): Promise<void> {
   const { name, paused } = request;
-  const { nodes, missing } = await callService(pause, request);
-  print({ name, paused, nodes, missing }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}`);
+  const result = await callService(pause, request);
+  const { nodes, missing, discarded = 'an unknown number' } = result;
+  const deleted = request.discard === true ? `; waiting events deleted: ${discarded}` : '';
+  print({ name, paused, ...result }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}${deleted}`);
   if (missing.length > 0) {
     throw new ClusterError('unavailable', `${missing.join(', ')} did not respond; repeat the command`);
   }

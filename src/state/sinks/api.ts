@@ -169,8 +169,8 @@ export interface RuleBacklog {
   redeliver(event: Omit<SinkEvent, 'id'>): Promise<void>;
   /** Stores an event in the overflow. Rejects while that opens or closes, and when it is full. */
   overflow(event: SinkEvent): Promise<unknown>;
-  /** Deletes the events of both backlogs. */
-  discard(): Promise<void>;
+  /** Deletes the events of both backlogs. Resolves with their number, or `undefined` if a leader could not count them. */
+  discard(): Promise<number | undefined>;
 }
 
 /**
@@ -213,6 +213,8 @@ export interface BacklogStreams {
   has(stream: string): boolean;
   define(stream: string): Promise<void>;
   remove(stream: string): Promise<void>;
+  /** Counts the events that wait in a backlog. Resolves with `undefined` while its leader is down. */
+  count(stream: string): Promise<number | undefined>;
   append(stream: string, event: SinkEvent, isOnBeat: boolean, key: string | undefined): Promise<unknown>;
   /** Returns true if this node leads the stream. `fillOf` and `read` work only on the leader. */
   isLeader(stream: string): boolean;

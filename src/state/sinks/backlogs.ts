@@ -195,11 +195,24 @@ export class Backlogs {
     }
   }
 
-  /** Deletes the events that wait for a rule. If it still exists, its backlogs continue empty and then close. */
-  async discard(ruleId: string): Promise<void> {
+  /** Like `#removeStreams`. Resolves with the number of events that waited, or `undefined` if that is unknown. */
+  async discard(ruleId: string): Promise<number | undefined> {
     const { streams } = this.#deps;
-    for (const stream of [ruleId, ruleIdToOverflow(ruleId)].map(backlogIdToStream)) {
-      if (!streams.has(stream)) continue;
+    // A failure to count must not keep an operator from releasing the devices.
+    const counting = this.#listStreams(ruleId).map((stream) => streams.count(stream).catch(() => undefined));
+    const counts = await Promise.all(counting);
+    await this.#removeStreams(ruleId);
+    return counts.every((count) => count !== undefined) ? counts.reduce((sum, count) => sum + count, 0) : undefined;
+  }
+
+  #listStreams(ruleId: string): readonly string[] {
+    return [ruleId, ruleIdToOverflow(ruleId)].map(backlogIdToStream).filter((name) => this.#deps.streams.has(name));
+  }
+
+  /** Deletes the events that wait for a rule. If it still exists, its backlogs continue empty and then close. */
+  async #removeStreams(ruleId: string): Promise<void> {
+    const { streams } = this.#deps;
+    for (const stream of this.#listStreams(ruleId)) {
       await streams.remove(stream).catch((error: unknown) => {
         if (readField(error, 'code') !== 'not-found') throw error;
       });
@@ -208,7 +221,7 @@ export class Backlogs {
 
   /** Discards the backlogs of a deleted rule. */
   async remove(ruleId: string): Promise<void> {
-    await this.discard(ruleId).catch((error: unknown) =>
+    await this.#removeStreams(ruleId).catch((error: unknown) =>
       this.#deps.logger.info('a backlog was not removed', { taker: ruleId, error }),
     );
   }

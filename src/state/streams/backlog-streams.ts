@@ -56,6 +56,11 @@ export function createBacklogStreams(streams: BacklogHost, append: BacklogStream
       await streams.define(stream, { retention, whenFull: 'refuse' });
     },
     remove: (stream) => streams.remove(stream),
+    count: async (stream) => {
+      const { first = 0, next, consumers = [] } = await (await streams.open(stream)).info();
+      const position = consumers.find(({ name }) => name === backlogConsumer)?.position ?? first;
+      return next === undefined ? undefined : next - Math.max(first, position);
+    },
     fillOf: (stream) => {
       const log = local?.findLog(stream);
       const bytesMax = streams.definitionOf(stream)?.retention?.bytes ?? Infinity;

@@ -48,6 +48,19 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       assert.deepEqual(outputs, [1, 2, 3, 4]);
     });
 
+    it('says how many events it has discarded, without those of an earlier pause @slow', async () => {
+      await startRule(`{ ${from}, to: /out }`);
+      await pause(true);
+      await report('t', 1);
+      await pause(false);
+      await cluster.until(() => outputs.length === 1);
+      await cluster.pass(1000);
+      await pause(true);
+      for (const level of [2, 3]) await report('t', level);
+      const client = cluster.node(gateway).rpc.client(ruleContract);
+      assert.equal((await cluster.settle(client.pause({ name: 'r', paused: false, discard: true }))).discarded, 2);
+    });
+
     it('deletes the events of a pause only on request, and takes no device for silent then @slow', async () => {
       await startRule(`{ ${from}, each: id, alarm: { silent: 30s }, to: /out }`);
       await report('t', 1);

@@ -90,3 +90,9 @@ export interface TrialResult {
   readonly isCut: boolean;
   readonly rules: readonly Pick<RuleRow, 'name' | 'counters' | 'hint'>[];
 }
+
+/** The result of a pause or a resume. */
+export interface RulePause extends Pick<RuleInfo, 'nodes' | 'missing'> {
+  /** With `discard`: the number of deleted events. It is missing if the leader of the backlog could not count them. */
+  readonly discarded?: number;
+}

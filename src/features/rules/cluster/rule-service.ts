@@ -29,6 +29,7 @@ import {
   type RuleCheck,
   type RuleInfo,
   type RulePage,
+  type RulePause,
   type RuleReplay,
   type RuleRow,
   type ServedRow,
@@ -191,21 +192,23 @@ async function gatherInfo(node: HostNode, query: { readonly name: string; readon
 export async function pauseAll(
   node: HostNode,
   request: { readonly name: string; readonly paused: boolean; readonly discard: boolean },
-): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
+): Promise<RulePause> {
   const { name, paused, discard } = request;
+  let discarded: number | undefined;
   if (discard) {
     if (paused) throw new ClusterError('invalid-options', 'discard belongs to a resume: give paused: false');
     // Delete nothing for a request that fails because no node runs the rule.
     const { nodes } = await gatherInfo(node, { name });
     // A node that does not run the rule may not have started its sinks and streams, and would find no backlog.
     if (!nodes.includes(node.name)) return node.rpc.client(ruleContract).pause(request, toFirstNode(nodes));
-    await nodeSinksOf(node).findBacklog(`rule ${name}`)?.discard();
+    const backlog = nodeSinksOf(node).findBacklog(`rule ${name}`);
+    discarded = backlog === undefined ? 0 : await backlog.discard();
   }
   const { responses: answers, missing } = await callAll(node, (options) =>
     node.rpc.client(ruleContract).pause({ ...request, here: true }, options),
   );
   if (answers.length === 0) throw noResponseError(name, missing);
-  return { nodes: answers.flatMap(({ nodes }) => nodes), missing };
+  return { nodes: answers.flatMap(({ nodes }) => nodes), missing, ...(discarded !== undefined && { discarded }) };
 }
 
 /** Replays the dead letters of a rule on the first of its nodes, which refuses a second replay meanwhile. */
