@@ -252,3 +252,6 @@ export function addRetainerHeader(
   const isCharged = quotas.retainedBytesMax !== undefined && headers['mqtt-retain'] === '1';
   return isCharged ? { ...headers, [retainerHeader]: name } : headers;
 }
+
+/** The consumer whose position says how far the dead letters of a rule have been replayed. */
+export const ruleReplayConsumer = 'replay';

@@ -1,5 +1,6 @@
 import { findTenant, toOwnName } from '../../base/tenant-names.ts';
-import type { Concern } from '../../host/node-health.ts';
+import { ruleReplayConsumer } from '../../cluster/access/system-names.ts';
+import type { Concern, HealthFinding } from '../../host/node-health.ts';
 import type { HostedStream } from './hosted-stream.ts';
 import type { LocalStreams } from './local-streams.ts';
 import { partitionOf } from './replication-settings.ts';
@@ -10,6 +11,29 @@ const warnFraction = 0.5;
 /** Matches the name of a rule's dead-letter stream, and captures the rule. */
 const deadLettersOfRule = /^rule\.(.+)\.dead$/;
 
+/** Returns the rule whose dead letters a stream holds, without the prefix of its tenant. */
+export function findDeadLetterRule(stream: string): string | undefined {
+  return deadLettersOfRule.exec(toOwnName(stream))?.[1];
+}
+
+/**
+ * Returns a notice for each rule of the operator whose dead letters wait at this leader. Like those of a bridge, they do
+ * not fail `status --check`: nothing is lost yet, and commands for offline devices fail every day.
+ */
+export function findWaitingDeadLetters(local: LocalStreams): readonly HealthFinding[] {
+  return local.names().flatMap((name): readonly HealthFinding[] => {
+    const rule = findTenant(name) === undefined ? findDeadLetterRule(name) : undefined;
+    const hosted = rule === undefined ? undefined : local.findHosted(name);
+    if (hosted === undefined) return [];
+    const { first, end } = hosted.leader.log;
+    const waiting = end - Math.max(first, hosted.findPosition(ruleReplayConsumer) ?? first);
+    if (waiting <= 0) return [];
+    const message = `Failed actions that wait for a replay: ${waiting}.`;
+    const remedy = `See why with scalebus stream read ${name} --until-now. Correct the rule or its server, and run scalebus rule replay ${rule}.`;
+    return [{ kind: 'notice', subject: `the dead letters of rule ${rule}`, message, remedy }];
+  });
+}
+
 /**
  * Returns a warning for each stream of this leader that will hold devices back when it is full. Bridges and histories
  * have warnings of their own, because their streams are not changed directly.
@@ -17,7 +41,7 @@ const deadLettersOfRule = /^rule\.(.+)\.dead$/;
 export function findFillingStreams(local: LocalStreams): readonly Concern[] {
   return local.names().flatMap((name): readonly Concern[] => {
     const hosted = /^(?:bridge|history)\./.test(name) ? undefined : local.findHosted(name);
-    const rule = deadLettersOfRule.exec(toOwnName(name))?.[1];
+    const rule = findDeadLetterRule(name);
     const fill = hosted === undefined ? 0 : fillOf(hosted, rule !== undefined);
     if (hosted === undefined || fill < warnFraction) return [];
     const tenant = findTenant(name);

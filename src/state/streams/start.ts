@@ -39,7 +39,7 @@ import { startReplication } from './start-replication.ts';
 import { streamContract, type StreamMethods } from './stream-contract.ts';
 import { StreamDirectory } from './stream-directory.ts';
 import type { StreamHost } from './stream-host.ts';
-import { findFillingStreams } from './filling-streams.ts';
+import { findFillingStreams, findWaitingDeadLetters } from './filling-streams.ts';
 import { findStreamLags } from './stream-lags.ts';
 import { streamHandlers } from './stream-service.ts';
 import { StreamOwners } from './stream-owners.ts';
@@ -114,7 +114,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const sinks = storage && nodeSinksOf(host);
   const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
   const removeLagSource = local && lagsOf(host).add(() => findStreamLags(local, clock));
-  const removeFillCheck = local && healthOf(host).addCheck(() => findFillingStreams(local), 'backlog');
+  const removeFillCheck =
+    local && healthOf(host).addCheck(() => [...findFillingStreams(local), ...findWaitingDeadLetters(local)], 'backlog');
   const stop = async (): Promise<void> => {
     removeLagSource?.();
     removeFillCheck?.();

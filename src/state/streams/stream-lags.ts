@@ -1,8 +1,10 @@
 import type { Clock } from '../../base/clock.ts';
+import { ruleReplayConsumer } from '../../cluster/access/system-names.ts';
 import type { PartialLag } from '../../host/lags.ts';
 import type { Log } from '../../io/storage/log.ts';
 import { backlogToSinkId } from '../sinks/api/backlog-names.ts';
 import { findBacklogPosition } from './backlog-streams.ts';
+import { findDeadLetterRule } from './filling-streams.ts';
 import type { LocalStreams } from './local-streams.ts';
 import { findRecordTime } from './record-time.ts';
 
@@ -31,7 +33,10 @@ export function findStreamLags(local: LocalStreams, clock: Clock): readonly Part
     }
     // A bridge reports the lag of its queue itself.
     if (stream.startsWith('bridge.')) return [];
-    return hosted.sampleConsumerMetrics().map(({ labels: { consumer }, values }) => ({
+    // Dead letters wait for a person and not for a slow consumer, and have a notice of their own.
+    const ignored = findDeadLetterRule(stream) === undefined ? undefined : ruleReplayConsumer;
+    const consumers = hosted.sampleConsumerMetrics().filter(({ labels }) => labels.consumer !== ignored);
+    return consumers.map(({ labels: { consumer }, values }) => ({
       kind: 'consumer',
       name: `${consumer} of ${stream}`,
       waiting: values['waiting'] ?? 0,

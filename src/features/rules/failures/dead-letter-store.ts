@@ -1,4 +1,4 @@
-import { replayedLetterHeader } from '../../../cluster/access/system-names.ts';
+import { replayedLetterHeader, ruleReplayConsumer } from '../../../cluster/access/system-names.ts';
 import { toClusterTopic } from '../../../cluster/access/tenant-bus.ts';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.ts';
 import { readField } from '../../../base/errors.ts';
@@ -19,8 +19,6 @@ const deadLetterBytesMax = 1024 * 1024 * 1024;
 const reasonLengthMax = 1000;
 /** How long the error of a failed attempt to create the stream is reused. A cluster without data fails every time. */
 const reopenAfterMs = 1000;
-/** The consumer whose position says how far the letters have been replayed. */
-const replayConsumer = 'replay';
 const reasonHeader = 'dead-letter-reason';
 const stepHeader = 'dead-letter-step';
 
@@ -72,10 +70,10 @@ export class DeadLetterStream implements DeadLetterStore {
     const stream = await this.#find();
     if (stream === undefined) return noLetters;
     const { id, first: oldest = 1, next: end = 1, consumers = [] } = await stream.info();
-    const first = Math.max(oldest, consumers.find(({ name }) => name === replayConsumer)?.position ?? 1);
+    const first = Math.max(oldest, consumers.find(({ name }) => name === ruleReplayConsumer)?.position ?? 1);
     const acknowledge = async (sequence: number): Promise<void> => {
       // A stream that was removed and created again has other letters at these sequences.
-      if ((await stream.info()).id === id) await stream.consumer(replayConsumer).acknowledge(sequence);
+      if ((await stream.info()).id === id) await stream.consumer(ruleReplayConsumer).acknowledge(sequence);
     };
     return { first, end, letters: first < end ? readLetters(stream, first, end) : [], acknowledge };
   }

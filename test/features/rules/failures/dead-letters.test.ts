@@ -3,6 +3,8 @@ import { readField } from '../../../../src/base/errors.ts';
 import { toJson } from '../../../../src/base/plain-json.ts';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.ts';
 import { ruleContract } from '../../../../src/features/rules/operations.ts';
+import { lagsOf } from '../../../../src/host/lags.ts';
+import { healthOf } from '../../../../src/host/node-health.ts';
 import { ActionSite } from './action-site.ts';
 
 const post = (path: string, more = ''): string => `http: { url: 'http://erp.test/${path}'${more} }`;
@@ -102,6 +104,23 @@ describe('the dead letters of a rule', () => {
     site.respond = () => 400;
     for (const value of [1, 2]) await site.send('x', value);
     assert.deepEqual([(await site.counters())['actionsFailed'], await site.letters()], [3, []]);
+  });
+
+  it('are a notice while they wait, and neither a warning nor a lag', async () => {
+    const nodes = site.plant.running.map((name) => site.plant.node(name));
+    const notices = (): readonly string[] =>
+      nodes.flatMap((node) => healthOf(node).notices()).map(({ subject, message }) => `${subject}: ${message}`);
+    const waiting = ['the dead letters of rule r: Failed actions that wait for a replay: 1.'];
+    await site.apply(post('x'));
+    site.respond = () => 400;
+    await site.send('x', 1);
+    assert.deepEqual(notices(), waiting);
+    await site.replay();
+    const lags = await site.plant.settle(Promise.all(nodes.map((node) => lagsOf(node).list())));
+    assert.deepEqual([notices(), site.warnings(), lags.flat()], [waiting, [], []]);
+    site.respond = () => 200;
+    await site.replay();
+    assert.deepEqual(notices(), []);
   });
 
   it('wait with their reports while their stream is full, and can be discarded', async () => {
