@@ -42,6 +42,7 @@ export class QueueWriter {
    * would overtake the refused ones, which their senders retry in order.
    */
   #limitError: ClusterError | undefined;
+  #fullQueueError: ClusterError | undefined;
   /** The append of the most recent record. */
   #newest: Promise<unknown> | undefined;
   #clearWarning: (() => void) | undefined;
@@ -106,7 +107,9 @@ export class QueueWriter {
     const [error] = refusals;
     if (error !== undefined) {
       intake.missed += results.filter((result, index) => 'error' in result && areRetried[index] !== true).length;
-      log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.length, error: error.message });
+      // The code of a full queue is `disk-full`, which would mislead here.
+      const reason = isAtLimit(error) ? withoutCode(error.message) : error.message;
+      log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.length, error: reason });
     }
     this.#updateDiskWarning(refusals);
     return results;
@@ -152,7 +155,16 @@ export class QueueWriter {
       }
       throw transientError;
     });
-    return finalResults ?? refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
+    if (finalResults === undefined) return refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
+    return finalResults.map((result) =>
+      'error' in result && isAtLimit(result.error) ? { error: this.#explainLimit() } : result,
+    );
+  }
+
+  /** The error of the stream advises changing its retention, but the file of the bridge sets that. */
+  #explainLimit(): ClusterError {
+    const text = `the queue ${this.#stream} has reached its limit: let it drain, or raise queue.bytes or queue.messages`;
+    return (this.#fullQueueError ??= new ClusterError('disk-full', text, { details: { reason: 'limit' } }));
   }
 }
 

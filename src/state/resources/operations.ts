@@ -46,6 +46,7 @@ import {
 } from './api/resource-changes.ts';
 import { type DocumentError, isDocumentError } from './api/open-document.ts';
 import { fetchReports } from './commands/fetch-reports.ts';
+import { mergeFullQueues } from './commands/merge-full-queues.ts';
 import { differenceToLines, resourceToLine, revisionToLine } from './commands/resource-lines.ts';
 import { readSources, combineErrors } from './read-sources.ts';
 import type { Verdict } from './resource-checker.ts';
@@ -403,10 +404,10 @@ function showResources(
  * the setup and nothing has failed.
  */
 export function checkHealth(reports: readonly NodeReport[]): void {
-  const subjects = reports.flatMap(({ concerns = [], resources }) => [
-    ...concerns.filter(isForOperator).map(({ subject }) => subject),
-    ...resources.filter(needsAttention).map(({ id }) => id),
-  ]);
+  const subjects = mergeFullQueues(reports).flatMap(({ concerns = [], resources }) => {
+    const warnings = concerns.filter(isForOperator).map(({ subject }) => subject);
+    return warnings.concat(resources.filter(needsAttention).map(({ id }) => id));
+  });
   if (subjects.length === 0) return;
   const listed = listNames([...new Set(subjects)]);
   throw new ClusterError('remote', `the cluster needs attention: ${listed} (the status has the details)`);

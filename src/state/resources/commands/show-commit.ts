@@ -10,6 +10,7 @@ import { defineWire, idempotent } from '../../../host/operations/wire.ts';
 import type { NodeReport, ResourceCommit } from '../api.ts';
 import { resourceService as service } from '../api/resource-changes.ts';
 import { foldWarnings } from './fold-warnings.ts';
+import { mergeFullQueues } from './merge-full-queues.ts';
 import {
   causeToLines,
   commitToLines,
@@ -64,7 +65,7 @@ export function showReports(
   reports: readonly NodeReport[],
   message: string,
 ): void {
-  const folded = foldWarnings(reports);
+  const folded = foldWarnings(mergeFullQueues(reports));
   for (const [index, report] of reports.entries()) {
     const causeLines = index === 0 ? folded.causes.flatMap(causeToLines) : [];
     print(report, [...causeLines, ...reportToLines(folded.reports[index] ?? report)]);
