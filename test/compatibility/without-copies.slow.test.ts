@@ -5,6 +5,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import type { ClusterNode, NodeOptions } from '../../src/index.ts';
+import type { RoleInfo } from '../../src/state/placement/api.ts';
+import { placementOf } from '../../src/state/placement/feature.ts';
 import { eventually } from '../integration/process-fixture.ts';
 import { skipBecause } from '../servers/needs.ts';
 import { applyDocuments, type NodeName } from './plant.ts';
@@ -80,6 +82,24 @@ describe(`the data directories of ${previousRelease.version} without the option 
     }
     await checkReplicas(workshop);
     await checkWithRegistry(workshop, workshop.node('b'));
+  });
+
+  it('keep the only broker of three voters serving, and give its sessions replicas', async () => {
+    await using workshop = new Workshop(three, ['a']);
+    const options = { registry: { voters: workshop.addresses } };
+    await workshop.open(old, options);
+    await workshop.write();
+    for (const name of three) {
+      await workshop.stop(name);
+      await workshop.start(name, today, options);
+      await workshop.write();
+    }
+    await workshop.untilHealthy();
+    const findSessions = async (): Promise<RoleInfo | undefined> =>
+      (await placementOf(workshop.node('a'))).info().find(({ role }) => role === 'mqtt');
+    await eventually('the sessions are strict', async () => (await findSessions())?.kept.strict === true, 90_000);
+    await workshop.drain('b');
+    await workshop.check('a');
   });
 
   it('lose nothing if three nodes get their voters only with the upgrade', async function late() {

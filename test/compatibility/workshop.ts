@@ -17,7 +17,7 @@ const session = { clientId: 'reader', clean: false } as const;
 interface Member {
   readonly node: ClusterNode;
   readonly product: Product;
-  readonly brokerAddress: string;
+  readonly brokerAddress: string | undefined;
 }
 
 /** Each `write` stores a new id in data of every kind that needs no registry, and `check` finds all ids again. */
@@ -25,6 +25,7 @@ export class Workshop implements AsyncDisposable {
   /** What bridges to `kept://` have delivered. */
   readonly delivered: unknown[] = [];
   readonly #names: readonly NodeName[];
+  readonly #brokerNames: readonly NodeName[];
   readonly #folder = mkdtempSync(join(tmpdir(), 'scalebus-workshop-'));
   readonly #label = drawLabel();
   readonly #firstPort = drawVoterPort();
@@ -32,7 +33,9 @@ export class Workshop implements AsyncDisposable {
   readonly #created: ClusterNode[] = [];
   readonly #ids: string[] = [];
 
-  constructor(names: readonly NodeName[]) {
+  /** The clients of a node that is not in `brokerNames` use the broker of `a`. */
+  constructor(names: readonly NodeName[], brokerNames: readonly NodeName[] = names) {
+    this.#brokerNames = brokerNames;
     this.#names = names;
   }
 
@@ -67,14 +70,16 @@ export class Workshop implements AsyncDisposable {
       createKeptEnd(({ value }) => void this.delivered.push(value)),
     );
     await node.start();
-    const broker = product.createMqttBroker(node, { listen: '127.0.0.1:0', devices: true });
-    await broker.start();
+    const broker = this.#brokerNames.includes(name)
+      ? product.createMqttBroker(node, { listen: '127.0.0.1:0', devices: true })
+      : undefined;
+    await broker?.start();
     await node.shared.join();
     await node.objects.define('order', {
       state: { paid: 0 },
       methods: { pay: ({ state }, amount: number) => (state.paid += amount) },
     });
-    this.#members.set(name, { node, product, brokerAddress: broker.address });
+    this.#members.set(name, { node, product, brokerAddress: broker?.address });
   }
 
   /** Stops a node as SIGTERM does. */
@@ -164,7 +169,8 @@ export class Workshop implements AsyncDisposable {
   }
 
   async #connect(name: NodeName, options: IClientOptions, onTopic?: (topic: string) => void): Promise<MqttClient> {
-    const client = mqtt.connect(`mqtt://${this.#member(name).brokerAddress}`, { reconnectPeriod: 0, ...options });
+    const address = this.#member(name).brokerAddress ?? this.#member('a').brokerAddress;
+    const client = mqtt.connect(`mqtt://${address}`, { reconnectPeriod: 0, ...options });
     client.on('message', (topic) => onTopic?.(topic));
     await new Promise((resolve, reject) => client.once('connect', resolve).once('error', reject));
     return client;

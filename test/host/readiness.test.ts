@@ -83,10 +83,10 @@ describe('the readiness of a node', function readiness() {
     await connect(brokers, 'a', { clientId: 'me' });
   });
 
-  it('is lost when its broker is the last one with strict sessions, although the registry responds @slow', async () => {
-    const brokers = new SimBrokers(1, nodes, {}, options);
+  it('is lost when its strict sessions have no second disk, although the registry responds @slow', async () => {
+    const brokers = new SimBrokers(1, nodes, {}, { ...withReplication(['a']), copies: 2 });
     const { cluster } = brokers;
-    await Promise.all([brokers.open(['a', 'b']), cluster.start('c', options)]);
+    await Promise.all([brokers.open(['a', 'b']), cluster.start('c')]);
     await cluster.until(() => reasonOf(cluster, 'a') === 'ready');
     await connect(brokers, 'a', { clientId: 'early' });
     cluster.kill('b', 'reset');
@@ -95,7 +95,7 @@ describe('the readiness of a node', function readiness() {
     late.connect('a');
     await cluster.pass(11_000);
     assert.deepEqual([late.state, reasonOf(cluster, 'c')], ['away', 'ready']);
-    assert.match(reasonOf(cluster, 'a'), /^mqtt broker: .* need a second node with a broker$/);
+    assert.match(reasonOf(cluster, 'a'), /^mqtt broker: .* too few nodes with a data directory are running$/);
     await brokers.open(['b']);
     await cluster.until(() => reasonOf(cluster, 'a') === 'ready');
   });

@@ -1,4 +1,4 @@
-import { after, type Clock } from '../../base/clock.ts';
+import { after, type Clock, type MonotonicMs } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { LimitedLog } from '../../base/limited-log.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -38,6 +38,8 @@ import { Usage } from '../../cluster/access/usage.ts';
 import { UserQuotas } from './user-quotas.ts';
 
 const notReadyMessage = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
+const notReadyRemedy =
+  'start the nodes with data directories that are down, check that most voters answer, and check the load and the network. It then resumes automatically';
 
 export interface BrokerDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
@@ -109,8 +111,6 @@ export class Broker implements PacketOwner {
   #willCount = 0;
   #stopping: Promise<void> | undefined;
   #drainEndsAtMs = Number.POSITIVE_INFINITY;
-  /** Clears the warning that the broker is not ready yet. Set while that warning is raised. */
-  #clearNotReadyWarning: (() => void) | undefined;
   /** Clears the not-ready warning and cancels its log line. */
   #endNotReady: (() => void) | undefined;
 
@@ -230,21 +230,28 @@ export class Broker implements PacketOwner {
    * Resolves when the broker can reach all sessions. Clients that connect earlier must reconnect. Rejects with
    * `unavailable` after a minute.
    *
-   * With strict sessions, it resolves after `strictStartMs` at the latest, because they need a second broker that may
-   * only be started after this one.
+   * If the sessions need data nodes, it resolves after `strictStartMs` at the latest, because those may only be started
+   * after this one. It then warns until the broker is ready.
    */
-  whenReady(): Promise<void> {
-    if (this.#replication.strict) return this.#whenReadyOrTimeout();
+  async whenReady(): Promise<void> {
+    const { clock } = this.#deps;
+    const { ready, slots } = this.#parts.cluster;
+    const warnAtMs = after(clock.now(), startGraceMs);
+    if (await endsInTime(clock, strictStartMs, ready)) return;
+    if (this.#replication.strict || slots.placedRole.confirmsAlone === false) {
+      this.#warnUntilReady(warnAtMs);
+      return;
+    }
     const text = 'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members';
-    return within(this.#deps.clock, 60_000, this.#parts.cluster.ready, () => new ClusterError('unavailable', text));
+    await within(clock, startMsMax - strictStartMs, ready, () => new ClusterError('unavailable', text));
   }
 
   /** Returns the reason for the readiness check if the broker has been unable to admit clients for some time. */
   findOutage(): string | undefined {
     if (!this.#parts.cluster.isCutOff) return undefined;
-    const isOnlyBroker = this.#replication.strict && this.#parts.cluster.peers.others.size === 0;
-    const cause = isOnlyBroker
-      ? 'replicated sessions need a second node with a broker'
+    const { isShortOfReplicas = false } = this.slots.placedRole;
+    const cause = isShortOfReplicas
+      ? 'too few nodes with a data directory are running'
       : 'it cannot reach the sessions';
     return `mqtt broker: it admits no client, because ${this.#findDiskCause() ?? cause}`;
   }
@@ -259,7 +266,6 @@ export class Broker implements PacketOwner {
   /** Sets the other broker nodes, each with the address that it advertises to clients. */
   setBrokers(others: ReadonlyMap<string, string | undefined>): void {
     this.#parts.cluster.setBrokers(others);
-    if (this.#clearNotReadyWarning !== undefined) this.#warnNotReady();
   }
 
   /** Tells a later `stop` how much of the node's `drain` is left from now, which limits its wait for device replies. */
@@ -280,25 +286,17 @@ export class Broker implements PacketOwner {
     }));
   }
 
-  /**
-   * Waits for readiness for at most `strictStartMs`. After that, it resolves anyway and warns until the broker is
-   * ready.
-   */
-  async #whenReadyOrTimeout(): Promise<void> {
-    const { clock, logger } = this.#deps;
-    const { ready } = this.#parts.cluster;
-    const warnAtMs = after(clock.now(), startGraceMs);
-    if (await endsInTime(clock, strictStartMs, ready)) return;
-    const cancelWarning = clock.setTimer(warnAtMs, () =>
-      logger.warn(notReadyMessage, { remedy: this.#findNotReadyRemedy() }),
-    );
-    this.#warnNotReady();
+  /** Raises a health warning now, and logs it at `logAtMs`. */
+  #warnUntilReady(logAtMs: MonotonicMs): void {
+    const { clock, logger, health } = this.#deps;
+    const cancelLog = clock.setTimer(logAtMs, () => logger.warn(notReadyMessage, { remedy: notReadyRemedy }));
+    const warning = { subject: 'MQTT broker', message: notReadyMessage, remedy: notReadyRemedy };
+    const clearWarning = health.raise({ check: 'broker', kind: 'stopped', ...warning });
     this.#endNotReady = () => {
-      cancelWarning();
-      this.#clearNotReadyWarning?.();
-      this.#clearNotReadyWarning = undefined;
+      cancelLog();
+      clearWarning();
     };
-    void ready.then(this.#endNotReady);
+    void this.#parts.cluster.ready.then(this.#endNotReady);
   }
 
   #findDiskCause(): string | undefined {
@@ -312,18 +310,6 @@ export class Broker implements PacketOwner {
     if (cause === undefined) return [];
     const remedy = 'Free space on these nodes, or repair their disks. The broker then resumes automatically.';
     return [{ kind: 'stopped', subject: 'MQTT broker', message: `It admits no client, because ${cause}.`, remedy }];
-  }
-
-  #warnNotReady(): void {
-    const warning = { subject: 'MQTT broker', message: notReadyMessage, remedy: this.#findNotReadyRemedy() };
-    this.#clearNotReadyWarning = this.#deps.health.raise({ check: 'broker', kind: 'stopped', ...warning });
-  }
-
-  #findNotReadyRemedy(): string {
-    const { size } = this.#parts.cluster.peers.others;
-    return size === 0
-      ? 'sessions have replicas, so start a second node with a broker, and a majority of the voters'
-      : `${size + 1} nodes run a broker: check that most voters answer, start any node that is down, and check the load and the network. It then resumes automatically`;
   }
 
   #createContext(log: LimitedLog, reports: ClientReports, users: UserQuotas): BrokerContext {
@@ -386,5 +372,7 @@ function beginHandshake(
   return handshake;
 }
 
-/** How long `whenReady` waits if sessions are strict. */
+/** How long `whenReady` waits if the sessions need data nodes. */
 const strictStartMs = 10_000;
+/** How long `whenReady` waits otherwise. */
+const startMsMax = 60_000;

@@ -176,7 +176,7 @@ function checkRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): 
   const message = 'if both halves of a partition change the same key, the change of one is dropped';
   const remedy =
     role === 'mqtt'
-      ? 'run the broker on three voters with data folders'
+      ? 'run three voters with data folders'
       : 'run three voters with data folders, and do not define it with `strict: false`';
   return [{ subject, message, remedy }];
 }

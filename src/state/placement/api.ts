@@ -88,17 +88,19 @@ export interface PlacementRole {
    * `'default'` is for a user who has made no choice. The role is then strict unless the node has `strict: false`, or
    * no second owner is possible: on loopback without a registry, and on the only voter while it is alone in the role.
    * Without data nodes, one replica is enough.
+   *
+   * `'if-replicated'` makes the role strict if the data nodes keep two or three replicas. A node without a data
+   * directory owns no slot until it knows whether they do.
    * @defaultValue false
    */
-  readonly strict?: boolean | 'default';
+  readonly strict?: boolean | 'default' | 'if-replicated';
   /**
    * Keeps the replicas of a stored role on nodes with a data directory, if the cluster has any. Other nodes can own
    * slots, but do not count as replicas. With `'recruited'`, data nodes that do not run the role join it to hold
-   * replicas. With `'joined'`, the module makes them join. With `'optional'`, none may run the role, so a node without
-   * a data directory does not wait for one, and requests the mode that the data nodes of the role request.
+   * replicas. With `'joined'`, the module makes them join.
    * @defaultValue every node of the role counts as a replica
    */
-  readonly onDataNodes?: 'recruited' | 'joined' | 'optional';
+  readonly onDataNodes?: 'recruited' | 'joined';
   /**
    * Runs a call on the node that owns its key. Calls to one key may run concurrently; ordering them is up to the
    * module. The returned changes are stored and confirmed before the caller gets the response.
@@ -113,10 +115,10 @@ export interface PlacementRole {
   /** Declares that `merge` preserves the changes of all sides. This only informs the operator. @defaultValue false */
   readonly isLossless?: boolean;
   /**
-   * Returns true if a key of `writeSlot` has the same, constant value in every slot. A node then stores the value only
-   * once.
+   * The prefix of the keys of `writeSlot` that have the same, constant value in every slot. A node stores such a value
+   * only once.
    */
-  isShared?(key: string): boolean;
+  readonly sharedPrefix?: string;
   /**
    * Called when this node becomes the owner of a slot, and has all of its records. That can be before `join` has
    * returned.
@@ -227,6 +229,12 @@ export interface PlacedRole {
    * Otherwise the list is empty.
    */
   listBlockingNodes?(): readonly string[];
+  /** @internal True if the role is strict, and too few of the nodes that count as replicas are running. */
+  readonly isShortOfReplicas?: boolean;
+  /** @internal False if the role needs another node or the registry to confirm a change. */
+  readonly confirmsAlone?: boolean;
+  /** @internal The other nodes that are in the role only to hold replicas. */
+  listReplicaOnlyNodes?(): readonly string[];
   /** @internal True if the other nodes of the role could serve all slots without this one. */
   readonly hasSuccessors?: boolean;
   /** @internal True if this node is stopping, and the nodes that it needs to confirm a change have all left the role. */

@@ -48,6 +48,11 @@ export class ClusterSetup {
     return this.#deps.clusterData.state === 'present';
   }
 
+  /** True until this node knows whether its cluster has data nodes. */
+  get isDataUnknown(): boolean {
+    return this.#deps.clusterData.state === 'unknown';
+  }
+
   /** True if no node has a data directory, so that all records end with the processes that hold them. */
   get isMemoryOnly(): boolean {
     return !this.#hasSeenAnyDisk && !this.hasDataNodes;

@@ -1,6 +1,7 @@
 import { after, type MonotonicMs } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
 import type { ReplicationFactor } from '../../host/replication-factor.ts';
 import { countReplicas, findInSyncFollower } from './machine/confirmations.ts';
 import { keyToSlot } from './machine/key-slot.ts';
@@ -102,7 +103,7 @@ export class HostedRole implements PlacedRole {
     this.ready = new Promise((resolve) => {
       this.#resolveReady = resolve;
     });
-    const { format = 1, stored = true } = definition;
+    const { format = 1, stored = true, sharedPrefix } = definition;
     this.#health = new RoleHealth(this.name, deps.concerns);
     this.#callbacks = new RoleCallbacks(definition, logger, () => {
       deps.count('dropped-changes');
@@ -150,7 +151,7 @@ export class HostedRole implements PlacedRole {
     const row = { slots: this.slots, copies: context.settings.copies, format, strict: this.isStrict };
     this.#ownRows = new OwnRows(
       this.name,
-      { ...row, phase: 'new', stance: this.#createStatus('unknown') },
+      { ...row, ...withoutUndefined({ sharedPrefix }), phase: 'new', stance: this.#createStatus('unknown') },
       { table, clock, slots: context.slots },
     );
     if (definition.methods !== undefined) this.#ownRows.setMethods(definition.methods);
@@ -170,7 +171,14 @@ export class HostedRole implements PlacedRole {
 
   /** False if the role needs a second node or the registry to confirm a change. */
   get confirmsAlone(): boolean {
-    return this.#definition.strict !== true && !this.isStrict && this.#roleMachine.context.settings.confirmAlone;
+    const mayBeStrict = this.#definition.strict === true || this.isStrict || this.#isModeUnknown;
+    return !mayBeStrict && this.#roleMachine.context.settings.confirmAlone;
+  }
+
+  get isShortOfReplicas(): boolean {
+    const { context } = this.#roleMachine;
+    const count = context.otherReplicaNodes + Number(context.isReplicaNode(context.self));
+    return this.isStrict && count < context.replicasMin;
   }
 
   /** True if the role cannot serve, because it is strict and no registry has appeared. */
@@ -319,6 +327,10 @@ export class HostedRole implements PlacedRole {
     return this.#phases.listBlockingNodes(this.#deps.self, this.#store?.isFailing(this.#deps.clock.now()) === true);
   }
 
+  listReplicaOnlyNodes(): readonly string[] {
+    return [...this.#deps.view.nodes].filter(([, { stance }]) => stance.isCopyOnly).map(([node]) => node);
+  }
+
   records(slot: number, test?: RecordTest): Iterable<readonly [key: string, value: Uint8Array]> {
     const state = this.#requireOwned(slot);
     this.#changes.flush(slot);
@@ -384,7 +396,7 @@ export class HostedRole implements PlacedRole {
     // not forgotten, and the format 1 leaves the stored record format as it is. `tick` updates both.
     this.#store?.setMetadata(this.#phases.updateKnownPeers('new'), 1);
     this.#roleMachine.context.settings = this.#createSettings();
-    this.#roleMachine.context.hasMixedModes = this.#mode.isMixed;
+    this.#roleMachine.context.hasMixedModes = this.#mode.isMixed || this.#isModeUnknown;
     this.#roleMachine.setCandidates(candidates, clock.now());
   }
 
@@ -547,7 +559,7 @@ export class HostedRole implements PlacedRole {
    * `standing`, which says whether it sees a majority of the role's nodes.
    */
   #createStatus(standing: RoleStance['standing']): RoleStance {
-    const { isCopyOnly, onDataNodes, stored } = this.#definition;
+    const { isCopyOnly } = this.#definition;
     return {
       wantsStrict: this.#mode.requestsStrict,
       isFirm: this.#mode.hasListedReplicas,
@@ -555,34 +567,57 @@ export class HostedRole implements PlacedRole {
       ...(isCopyOnly && { isCopyOnly }),
       ...(this.#store?.isFull === true && { isFull: true }),
       ...(this.#isVolatile && { isVolatile: true }),
-      ...(onDataNodes === 'recruited' && stored !== false && { isRecruiting: true }),
+      ...(this.#isRecruiting && { isRecruiting: true }),
       ...(this.#deps.copies !== undefined && { hasReplication: true }),
     };
   }
 
+  /**
+   * True if data nodes should join the role. A role that stays non-strict on this node's own disk gains nothing from
+   * them, and would wait for them after each restart. So it only calls for them while a node with records is absent.
+   */
+  get #isRecruiting(): boolean {
+    const { onDataNodes, stored, strict } = this.#definition;
+    if (onDataNodes !== 'recruited' || stored === false) return false;
+    if (strict !== 'if-replicated' || this.#store === undefined || this.#replicas !== undefined) return true;
+    return this.missingNodes.length > 0 || this.#store.members.some((node) => !this.#deps.view.nodes.has(node));
+  }
+
   #requestsStrict(isStrict: boolean): boolean {
     const { view, setup } = this.#deps;
-    const { strict = false, onDataNodes } = this.#definition;
-    if (onDataNodes === 'optional' && this.#isVolatile) return this.#doDataNodesRequestStrict(isStrict);
+    const { strict = false } = this.#definition;
+    if (strict === 'if-replicated') return this.#isReplicated(isStrict);
     if (!this.isCopyOnly) return strict === 'default' ? setup.requestsStrict(isStrict, view.nodes.size > 0) : strict;
     // A node that only holds replicas follows the nodes that run the role.
     const running = [...view.nodes.values()].filter(({ stance }) => stance.isCopyOnly !== true);
     return running.length === 0 ? isStrict : running.some(({ stance }) => stance.wantsStrict);
   }
 
+  /** True if the data nodes keep two or three replicas. A strict role assumes that while they are all down. */
+  #isReplicated(isStrict: boolean): boolean {
+    const { disks, replicas } = this.#findDisks();
+    if (!isStrict) return replicas !== undefined;
+    if (this.#replicas !== undefined) return true;
+    return disks === 'others' && [...this.#deps.view.nodes.values()].every(({ stance }) => stance.isVolatile === true);
+  }
+
   /**
-   * The role becomes strict only with two data nodes, because it could confirm nothing with one. It stays strict
-   * while they are down.
+   * True while a node without a data directory cannot rule out that the role has strict records, which would replace
+   * whatever it stored. It learns the mode from a node that serves the role, or from a data node that has joined it.
    */
-  #doDataNodesRequestStrict(isStrict: boolean): boolean {
-    const dataNodes = [...this.#deps.view.nodes.values()].filter(({ stance }) => stance.isVolatile !== true);
-    const requestCount = dataNodes.filter(({ stance }) => stance.wantsStrict).length;
-    return isStrict ? requestCount > 0 || dataNodes.length === 0 : requestCount >= 2;
+  get #isModeUnknown(): boolean {
+    const { view, setup } = this.#deps;
+    if (this.#definition.strict !== 'if-replicated' || this.#store !== undefined) return false;
+    if (this.isStrict || this.#hasOwnedSlots) return false;
+    const rows = [...view.nodes.values()];
+    if (rows.some(({ phase, stance }) => phase === 'settled' && stance.isCopyOnly !== true)) return false;
+    if (!this.#isVolatile) return setup.isDataUnknown;
+    return this.#mode.requestsStrict || !rows.some(({ stance }) => stance.isCopyOnly === true);
   }
 
   /** True if this node must wait for a data node to bring the stored records before it owns slots. */
   get #awaitsDataNode(): boolean {
-    return this.#isVolatile && !this.isStrict && this.#definition.onDataNodes !== 'optional';
+    return this.#isVolatile && !this.isStrict;
   }
 
   /** True if this node counts as no replica, because other nodes have data directories and it has none. */
@@ -608,7 +643,7 @@ export class HostedRole implements PlacedRole {
       isMemoryOnly: this.#definition.strict === 'default' && this.#deps.setup.isMemoryOnly,
       slots: this.slots,
       isCopyOnly: this.isCopyOnly,
-      isShared: this.#definition.isShared?.bind(this.#definition),
+      sharedPrefix: this.#definition.sharedPrefix,
       merge: (key, sides) => {
         this.#deps.count('merged-records');
         return this.#callbacks.merge(key, sides);

@@ -4,6 +4,7 @@ import type { ByteReader } from '../../base/bytes.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import type { Clock, MonotonicMs } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
 import { WarningLog } from '../../base/warning-log.ts';
 import type { NodeId } from '../../base/ids.ts';
 import type { Unlisten } from '../../base/listeners.ts';
@@ -96,8 +97,6 @@ export class NodePlacement implements Placement {
    * then lose its own.
    */
   readonly #erasing = new Set<string>();
-  /** The roles that a module of this node has joined, also those that it has left since. */
-  readonly #moduleRoles = new Set<string>();
   readonly #recruited: RecruitedReplicas | undefined;
   readonly #counts: Record<string, number> = {};
   readonly #unlisten: readonly Unlisten[];
@@ -201,9 +200,10 @@ export class NodePlacement implements Placement {
       logger,
       hasReplication: copies !== undefined,
       findView: (role) => this.#findView(role),
-      mayJoin: (role) => !stopRequested.cancelled && !this.#hostedRoles.has(role) && !this.#moduleRoles.has(role),
+      mayJoin: (role) => !stopRequested.cancelled && !this.#hostedRoles.has(role),
       isStored: (role) => hasStoredRole(state, role),
-      join: (name, { slots, format, strict }) => void this.join({ ...replicaOnly, name, slots, format, strict }),
+      join: (name, { slots, format, strict, sharedPrefix }) =>
+        void this.join({ ...replicaOnly, name, slots, format, strict, ...withoutUndefined({ sharedPrefix }) }),
     });
   }
 
@@ -236,7 +236,6 @@ export class NodePlacement implements Placement {
       const reason = `other machines can reach this node, so ${name} needs a registry to keep its state in a network partition`;
       throw new ClusterError('invalid-options', `${reason}: ${missingRegistryRemedy}`);
     }
-    if (role.onDataNodes === 'recruited') this.#moduleRoles.add(name);
     if (replicaRole?.slots === slots && role.stored !== false) {
       replicaRole.redefine(role);
       return replicaRole;
@@ -283,7 +282,11 @@ export class NodePlacement implements Placement {
       },
       isPlannedStop: () => this.#deps.stopRequested.cancelled && this.#present.lastDeparture !== 'lost',
       slotAcquired: () => this.#caller.scheduleRetry(name),
-      ended: () => void this.#hostedRoles.delete(name),
+      ended: () => {
+        this.#hostedRoles.delete(name);
+        this.#recruited?.roleLeft(view);
+        if (this.#recruited?.isCheckDue === true) this.#ticker.wake();
+      },
       erase: (run) => {
         this.#views.delete(name);
         if (this.#deps.retainedRecords?.retainRole(name) === true) return Promise.resolve();

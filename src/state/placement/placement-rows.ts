@@ -13,6 +13,7 @@
  *                       u8 1 if its disk fails, and the stance: u8 flags, u8 standing
  *                       flags: 1 requests strict, 2 firm, 4 only holds replicas, 16 its store is full,
  *                       32 counts as no replica, 64 recruits data nodes, 128 needs two disks
+ *                       then, if the role has one: text `PlacementRole.sharedPrefix`
  *     owned PART NAME   for each of 256 slots from PART * 256 on: varint counter of its term, 0 if not owned
  *     successor NAME    empty; the node is shutting down, and needs another node in the role
  *     methods NAME      varint hash of each of `PlacementRole.methods`
@@ -52,6 +53,8 @@ export interface RoleRow {
   /** True while the node's disk fails to store anything. */
   readonly isFailing?: boolean;
   readonly stance: RoleStance;
+  /** The role's `sharedPrefix`, for the data nodes that only hold replicas. */
+  readonly sharedPrefix?: string;
 }
 
 /** The mode that a node requests, and its further status. `RoleRow.strict` is the mode in effect. */
@@ -130,7 +133,8 @@ export function readRoleKey(key: string): RoleKey | undefined {
 }
 
 /** The value of a row about a role. */
-export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, stance }: RoleRow): Uint8Array {
+export function writeRoleRow(row: RoleRow): Uint8Array {
+  const { slots, copies, format, phase, strict, isFailing, stance, sharedPrefix } = row;
   const writer = new ByteWriter(16);
   writer.u8(rowVersion);
   writer.varint(slots);
@@ -141,6 +145,7 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.u8(isFailing === true ? 1 : 0);
   writer.u8(stanceToFlags(stance));
   writer.u8(standings.indexOf(stance.standing));
+  if (sharedPrefix !== undefined) writer.text(sharedPrefix);
   return writer.take();
 }
 
@@ -162,6 +167,7 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   // The flags are listed at the top of this file.
   const flags = reader.u8();
   const standing = standings[reader.u8()] ?? 'unknown';
+  if (reader.remaining > 0) Object.assign(row, { sharedPrefix: reader.text(reader.remaining) });
   if (!reader.ok || version !== rowVersion || phase === undefined || !isValidSlotCount(row.slots)) return undefined;
   const stance: RoleStance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing };
   for (const [name, flag] of optionalFlags) if ((flags & flag) !== 0) Object.assign(stance, { [name]: true });

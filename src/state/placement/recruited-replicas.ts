@@ -8,7 +8,7 @@ export interface RecruitedReplicasDeps {
   /** True if a change needs two data directories. */
   readonly hasReplication: boolean;
   readonly findView: (role: string) => RoleView | undefined;
-  /** False if this node is in the role, or has left it. */
+  /** False if this node is in the role, or is stopping. */
   readonly mayJoin: (role: string) => boolean;
   /** True if this node's data directory already has the role. */
   readonly isStored: (role: string) => boolean;
@@ -21,8 +21,8 @@ export const enoughDataNodes = 3;
 
 /**
  * Makes a node with a data directory hold replicas of the roles (kinds of keys) that request them in their row, such
- * as an object type that only workers without data define. The node stays in such a role until it stops, and never
- * deletes its records, because the nodes that run the role may only be restarting.
+ * as MQTT sessions, or an object type that only workers without data define. The node stays in such a role until it
+ * stops, and never deletes its records, because the nodes that run the role may only be restarting.
  */
 export class RecruitedReplicas {
   readonly #deps: RecruitedReplicasDeps;
@@ -45,6 +45,13 @@ export class RecruitedReplicas {
     if (role === undefined || part !== undefined) return;
     if (value !== undefined && readRoleRow(value)?.stance.isRecruiting === true) this.#roles.add(role);
     this.#isCheckDue ||= this.#roles.has(role);
+  }
+
+  /** Notes that a module of this node has left a role, whose other nodes may still need this disk. */
+  roleLeft({ name, nodes }: RoleView): void {
+    if (![...nodes.values()].some(({ stance }) => stance.isRecruiting === true)) return;
+    this.#roles.add(name);
+    this.#isCheckDue = true;
   }
 
   nodeGone(): void {

@@ -87,7 +87,7 @@ describe('placement with data directories', () => {
   });
 
   it('stores a shared value once, until the last slot has deleted it', async () => {
-    const nodes = await startPlaced(['a'], { slots: 4, isShared: (key) => key === 'm' }, data);
+    const nodes = await startPlaced(['a'], { slots: 4, sharedPrefix: 'm' }, data);
     const write = (slots: readonly number[], value?: Uint8Array): Promise<unknown> =>
       nodes.cluster.settle(Promise.all(slots.map((slot) => nodes.role('a').writeSlot(slot, [{ key: 'm', value }]))));
     const countShared = (): number | undefined =>

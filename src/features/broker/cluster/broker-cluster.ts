@@ -54,7 +54,7 @@ export interface BrokerClusterDeps {
   readonly random: Random;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
-  /** How sessions are replicated. Strict sessions never have two owners, and need a second broker. */
+  /** How sessions are replicated. Strict sessions never have two owners, and need two disks. */
   readonly replication: SessionReplication;
   /** True on a node with a data directory. */
   readonly hasDisk: boolean;
@@ -159,7 +159,7 @@ export class BrokerCluster {
     const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node), wake);
     this.peers = peers;
     this.batches = new BroadcastBatches(clock, peers);
-    this.missingNodes = new MissingNodes({ ...deps, peers });
+    this.missingNodes = new MissingNodes({ ...deps, peers, listReplicaOnlyNodes: this.#listReplicaOnlyNodes });
     // `tried` lists the clients that the message was offered to. The last one is its current recipient.
     const onDropped = ({ tried }: DirectNotice): void =>
       deps.reports.add('droppedFull', tried.at(-1) ?? '', 'too many messages wait for the node of its connection');
@@ -376,18 +376,19 @@ export class BrokerCluster {
     this.notices.tick();
   }
 
+  readonly #listReplicaOnlyNodes = (): readonly string[] => this.#slots.placedRole.listReplicaOnlyNodes?.() ?? [];
+
   readonly #isDurable = (): boolean => this.#deps.hasDisk || this.#slots.placedRole.isStrict;
 
   /**
    * Whether no client of this node can get a session. That is so if the broker is not ready yet, if strict replication
-   * has no second broker, if too few disks store anything, or if the check of every slot is still unanswered. A few
+   * has too few data nodes, if too few disks store anything, or if the check of every slot is still unanswered. A few
    * unavailable slots do not count: their clients would fail on any other node too, and the other clients are still
    * served.
    */
   #isStalled(): boolean {
-    const isSecondReplicaMissing =
-      this.#deps.replication.strict && this.#slots.placedRole.isStrict && this.peers.others.size === 0;
-    if (!this.isReady || isSecondReplicaMissing || this.blockingNodes.length > 0) return true;
+    const { isShortOfReplicas = false } = this.#slots.placedRole;
+    if (!this.isReady || isShortOfReplicas || this.blockingNodes.length > 0) return true;
     return this.#needsRecheckBySlot.size === this.allSlots.length;
   }
 

@@ -19,10 +19,12 @@ export interface MissingNodesDeps {
   readonly health: NodeHealth;
   readonly peers: BrokerPeers;
   readonly otherNodes: OtherNodes;
+  /** The data nodes that hold replicas of sessions without running a broker. */
+  readonly listReplicaOnlyNodes: () => readonly string[];
 }
 
 /**
- * Tracks which brokers have left and returned, and warns the operator while sessions may be missing because of that.
+ * Tracks which nodes with sessions have left and returned, and warns the operator while sessions may be missing.
  *
  * Sessions and retained messages are partitioned into _slots_. Without strict replication, this node may take a slot
  * over while all nodes with its latest records are absent. The slot then has a _gap_: it buffers messages for the
@@ -37,9 +39,9 @@ export class MissingNodes {
   isBufferFull = false;
   readonly #deps: MissingNodesDeps;
   readonly #startedAt: number;
-  /** When each present broker joined. */
+  /** When each present node joined. */
   readonly #joinedAt = new Map<string, number>();
-  /** When each recently departed broker left. */
+  /** When each recently departed node left. */
   readonly #leftAt = new Map<string, number>();
   #activeWarning: { readonly message: string; readonly clear: () => void } | undefined;
   /** True while the current overflow of a gap has been reported as lost messages. */
@@ -72,26 +74,26 @@ export class MissingNodes {
    * node is enough, because that node may have run alone too, and stored sessions that were never replicated.
    */
   mayMissReplicas(awayCount: number): boolean {
-    const { replication: keeping, peers } = this.#deps;
     // Two absent nodes are enough even with three replicas, because the third may lag behind.
-    return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
+    return awayCount >= Math.min(this.#deps.replication.copies, 2, this.#joinedAt.size + 1);
   }
 
   /** Must be called after each change of the other brokers. */
   onBrokers(): void {
-    const { clock, peers } = this.#deps;
+    const { clock, peers, listReplicaOnlyNodes } = this.#deps;
     const now = clock.now();
+    const present = new Set([...peers.others.keys(), ...listReplicaOnlyNodes()]);
     for (const [node, at] of this.#leftAt) if (now - at > takeoverMs) this.#leftAt.delete(node);
-    for (const node of peers.others.keys()) if (!this.#joinedAt.has(node)) this.#joinedAt.set(node, now);
+    for (const node of present) if (!this.#joinedAt.has(node)) this.#joinedAt.set(node, now);
     for (const node of this.#joinedAt.keys()) {
-      if (peers.others.has(node)) continue;
+      if (present.has(node)) continue;
       this.#joinedAt.delete(node);
       this.#leftAt.set(node, now);
     }
   }
 
   /**
-   * How long a broker has been in the cluster without interruption. Returns 0 if it is absent. `node` may be the
+   * How long a node has been in the cluster without interruption. Returns 0 if it is absent. `node` may be the
    * placeholder `unknownSeeds`, which stands for the configured seed nodes that this node has not met.
    */
   findPresentMs(node: string): number {
@@ -137,6 +139,8 @@ export class MissingNodes {
 
   /** Updates `isBufferFull` and the warnings, given the slots of this node that have open gaps. */
   update(slots: readonly SlotGaps[]): void {
+    // No event says that a node without a broker has returned.
+    if (slots.length > 0) this.onBrokers();
     this.isBufferFull = slots.some(({ isCrowded }) => isCrowded);
     const awaited = new Set(slots.flatMap((slot) => slot.nodes));
     // A node that has returned still counts as absent for `mergedMs`, the time to merge its records.

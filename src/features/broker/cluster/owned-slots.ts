@@ -179,7 +179,7 @@ export class OwnedSlots {
       slots: limits.slots,
       ...toRoleSettings(deps.replication, limits, deps.hasDisk),
       merge: mergeRecords,
-      isShared: (key) => key.startsWith(keyPrefixes.message),
+      sharedPrefix: keyPrefixes.message,
       handle: () => {
         throw new ClusterError('not-found', 'the role mqtt takes no calls; use an MQTT client');
       },

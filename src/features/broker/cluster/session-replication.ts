@@ -26,14 +26,15 @@ export function toSessionReplication(
 }
 
 /**
- * The settings of the role `mqtt` on this node. A node without a data directory takes the mode and the number of
- * replicas from the brokers that have one, and leaves the replicas to them.
+ * The settings of the role `mqtt` on this node. The data nodes hold its replicas even if they run no broker. A node
+ * without a data directory learns the number of replicas from them.
  */
 export function toRoleSettings(
   replication: SessionReplication,
   { sessionCopies }: Pick<ResolvedBrokerLimits, 'sessionCopies'>,
   hasDisk: boolean,
 ): Pick<PlacementRole, 'copies' | 'strict' | 'onDataNodes'> {
-  if (hasDisk || sessionCopies === 1) return replication;
-  return { onDataNodes: 'optional', ...(sessionCopies !== undefined && { copies: sessionCopies }) };
+  if (sessionCopies === 1) return replication;
+  const copies = hasDisk ? replication.copies : sessionCopies;
+  return { onDataNodes: 'recruited', strict: 'if-replicated', ...(copies !== undefined && { copies }) };
 }

@@ -48,7 +48,7 @@ interface RecordHolder {
  */
 export class RecordMemory {
   #block: Uint8Array = emptyBytes;
-  readonly #isShared: ((key: string) => boolean) | undefined;
+  readonly #sharedPrefix: string | undefined;
   readonly #shared = new Map<string, WeakRef<Uint8Array>>();
   #blockUsedBytes = 0;
   /** Bytes that were placed since the last compaction began. */
@@ -58,9 +58,8 @@ export class RecordMemory {
   /** The slot at which the running compaction continues; `undefined` if none is running. */
   #nextSlot: number | undefined;
 
-  /** `isShared` says whether a key has the same value in every slot. Such a value is stored once. */
-  constructor(isShared?: (key: string) => boolean) {
-    this.#isShared = isShared;
+  constructor(sharedPrefix?: string) {
+    this.#sharedPrefix = sharedPrefix;
   }
 
   /** Creates a record with a copy of the value. */
@@ -74,7 +73,7 @@ export class RecordMemory {
   fill(key: string, record: PackedRecord, value: Uint8Array): void {
     record.length = value.length;
     record.start = 0;
-    if (value.length >= sharedBytesMin && this.#isShared?.(key) === true) record.block = this.#share(key, value);
+    if (value.length >= sharedBytesMin && isSharedKey(key, this.#sharedPrefix)) record.block = this.#share(key, value);
     else if (value.length > packedBytesMax) record.block = new Uint8Array(value);
     else this.#copyIntoBlock(record, value);
     this.#placedBytes += value.length;
@@ -127,6 +126,11 @@ export class RecordMemory {
     record.start = this.#blockUsedBytes;
     this.#blockUsedBytes += value.length;
   }
+}
+
+/** True if a key has the same value in every slot. Such a value is stored once. */
+export function isSharedKey(key: string, sharedPrefix: string | undefined): boolean {
+  return sharedPrefix !== undefined && key.startsWith(sharedPrefix);
 }
 
 const blockBytes = 65_536;

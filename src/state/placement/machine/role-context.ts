@@ -136,7 +136,10 @@ export class RoleContext {
    * messages can wait for many seconds, although they remain members.
    */
   starvedNodes: readonly string[] = [];
-  /** True while another node of the role differs in `strict`, and one of the two is about to change. */
+  /**
+   * True while another node of the role differs in `strict`, and one of the two is about to change; or while this node
+   * cannot rule that out, because it has not met the data nodes.
+   */
   hasMixedModes = false;
   /** Whether this node was recently in the majority or the minority of a partition. */
   standing: Standing = 'unknown';
@@ -164,7 +167,7 @@ export class RoleContext {
       | 'now'
     >,
   ) {
-    this.memory = new RecordMemory(parts.settings.isShared);
+    this.memory = new RecordMemory(parts.settings.sharedPrefix);
     this.ledger = parts.ledger;
     this.view = parts.view;
     this.lease = parts.lease;
@@ -347,7 +350,7 @@ export interface RoleSettings {
   readonly isMemoryOnly?: boolean;
   /** This node only holds replicas for the others, and owns no slot. */
   readonly isCopyOnly?: boolean;
-  /** True for a key that has the same constant value in every slot, so that a node stores the value only once. */
-  readonly isShared?: ((key: string) => boolean) | undefined;
+  /** The prefix of the keys that have the same constant value in every slot, which a node stores only once. */
+  readonly sharedPrefix?: string | undefined;
   readonly merge: MergeRecords;
 }

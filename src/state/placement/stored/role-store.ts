@@ -3,6 +3,7 @@ import { ClusterError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { endTurnWith } from '../../../base/time/slices.ts';
 import { nextTurn, sleep } from '../../../base/time/waiting.ts';
+import { isSharedKey } from '../machine/record-memory.ts';
 import type { RoleContext } from '../machine/role-context.ts';
 import type { SlotContents } from '../machine/slot-contents.ts';
 import type { SlotState } from '../machine/slot-state.ts';
@@ -60,12 +61,12 @@ export class RoleStore {
 
   /** Throws `invalid-options` or `incompatible` if the data directory does not match the role. */
   constructor(role: PlacementRole, slots: number, deps: RoleStoreDeps) {
-    const { name, format = 1 } = role;
+    const { name, format = 1, sharedPrefix } = role;
     this.#role = name;
     this.#deps = deps;
     this.#storedBytes = new Float64Array(slots);
     this.#format = new StoredFormat(name);
-    this.#tables = new SlotTables(deps.state, this.#format, (key) => role.isShared?.(key) === true);
+    this.#tables = new SlotTables(deps.state, this.#format, (key) => isSharedKey(key, sharedPrefix));
     this.#isStrict = deps.state.table(this.#format.headTable).has(strictKey);
     const bytes = deps.state.table(this.#format.headTable).get(metadataKey);
     this.#metadata = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readMetadata(bytes);

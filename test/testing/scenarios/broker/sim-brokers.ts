@@ -20,6 +20,12 @@ import { placementOf } from '../../../../src/state/placement/feature.ts';
 import { read } from '../../../../src/config/read.ts';
 import { brokerMetrics } from '../../../../src/features/broker/broker-metrics.ts';
 
+interface StartedBroker {
+  readonly broker: Broker;
+  readonly placement: Placement;
+  readonly stop: () => Promise<void>;
+}
+
 /**
  * A simulated cluster for tests of the MQTT broker: whole nodes, each with a broker on port 1883. The brokers hash
  * client ids and retained topics into slots. Each slot has an owner node, which stores its sessions and retained
@@ -34,7 +40,7 @@ export class SimBrokers {
   readonly #names: readonly string[];
   readonly #limits: BrokerLimits;
   readonly #options: NodeOptions;
-  readonly #started = new Map<string, { readonly broker: Broker; readonly placement: Placement }>();
+  readonly #started = new Map<string, StartedBroker>();
 
   constructor(seed: number, names: readonly string[], limits: BrokerLimits = {}, options: NodeOptions = {}) {
     this.cluster = new SimCluster(seed, names);
@@ -102,7 +108,20 @@ export class SimBrokers {
    * `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation.
    */
   async launch(name: string, options: NodeOptions = {}): Promise<void> {
-    const node = await this.cluster.start(name, { ...this.#options, ...options });
+    await this.#openBroker(name, await this.cluster.start(name, { ...this.#options, ...options }));
+  }
+
+  /** Like `launch`, on a node that is running without a broker. */
+  launchOn(name: string): Promise<void> {
+    return this.#openBroker(name, this.cluster.node(name));
+  }
+
+  /** Stops a broker, and leaves its node running. */
+  async stopBroker(name: string): Promise<void> {
+    await this.#started.get(name)?.stop();
+  }
+
+  async #openBroker(name: string, node: ClusterNode): Promise<void> {
     const { parts, bus } = node;
     const { clock, logger, deviceConnections: connections } = parts;
     const shared = { clock, logger, random: parts.random.fork('broker') };
@@ -138,13 +157,14 @@ export class SimBrokers {
       { listen: { host: name, port: 1883 }, packetBytesMax, insecure: true },
     );
     const service = serveBroker(node, broker, () => server.closePort());
-    this.#started.set(name, { broker, placement });
-    parts.onStop('mqtt broker', async () => {
+    const stop = async (): Promise<void> => {
       await server.closePort();
       await broker.stop();
       service.stop();
       await server.stop();
-    });
+    };
+    this.#started.set(name, { broker, placement, stop });
+    parts.onStop('mqtt broker', stop);
     await Promise.all([broker.whenReady(), nodeSinksOf(node).prepareForClients()]);
     await server.servePackets(broker);
     service.advertise(`${name}:1883`);
