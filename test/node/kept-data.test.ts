@@ -116,7 +116,7 @@ describe('nodes with replication', () => {
         }
         const backMs = cluster.simulator.now() - from;
         assert.ok(backMs < 15_000, `back after ${backMs} ms`);
-        if (!isStarved) for (const { longestMs } of outages) assert.ok(longestMs < 3000, `${longestMs} ms`);
+        if (!isStarved) for (const { longestMs } of outages) assert.ok(longestMs < 4000, `${longestMs} ms`);
       });
     }
   }

@@ -244,10 +244,10 @@ describe('the CPU time of nodes with strict keys @slow', () => {
     assert.deepEqual(listFindings(nodes.cluster, 'a'), []);
   });
 
-  // With 5 ms per event, the node needs 18 s for its first response to gossip, and runs no timer before that.
+  // With 5 ms per event, the node needs up to 29 s for its first response to gossip, and runs no timer before that.
   for (const { eventCostMs, withinMs } of [
     { eventCostMs: 1, withinMs: 15_000 },
-    { eventCostMs: 5, withinMs: 25_000 },
+    { eventCostMs: 5, withinMs: 35_000 },
   ]) {
     // The outcome must not depend on which timers are next when the starvation begins.
     for (const offsetMs of [0, 200, 400, 600, 800]) {

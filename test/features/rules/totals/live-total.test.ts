@@ -10,7 +10,7 @@ import { createDeviceFeed } from '../../../../src/features/rules/totals/device-f
 import { LiveTotal } from '../../../../src/features/rules/totals/live-total.ts';
 import { toBuiltInNode } from '../../../../src/host/host-of.ts';
 import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
-import type { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 import { publish, TenantSite } from '../../../cluster/access/tenant-site.ts';
 import { startFleet } from '../../devices/directory/fleet-fixture.ts';
@@ -18,6 +18,7 @@ import { runRuleText } from '../cluster-rules.ts';
 import { outputsOf } from '../dry-run-fixture.ts';
 
 const topicOf = (id: string): string => `/device/p/${id}/message/property/report`;
+const voters = withReplication(['n1', 'n2', 'n3']);
 const head = `name: r\nfrom: ${topicOf('{device}')}\n`;
 const bySite = `${head}total: { byLabel: site, every: 1s, properties: { w: { sum: w }, n: { count: w } } }\n`;
 const published = `${bySite}to: /total/{key}`;
@@ -43,7 +44,7 @@ async function totalsAfter(cluster: SimCluster, node: ClusterNode, passMs: numbe
 
 /** The meters `a` and `b` in the north, and `c` in the south, which have reported 1, 2 and 4. */
 async function startMeters() {
-  const started = await startFleet({ options: { data: '/data' } });
+  const started = await startFleet({ options: voters });
   const { fleet, cluster, devices } = started;
   for (const [id, site] of Object.entries({ a: 'north', b: 'north', c: 'south' })) {
     await cluster.settle(devices.put(`p/${id}`, { labels: { site } }));
@@ -152,13 +153,13 @@ describe('a total', () => {
     for (const [name, other] of Object.entries({ n2: 'n1', n3: 'n1', n1: 'n2' })) {
       cluster.kill(name, 'reset');
       assert.deepEqual(await totalsAfter(cluster, cluster.node(other), 40_000), ['north 3/2', 'south 4/1']);
-      await cluster.settle(fleet.start(name, { data: '/data' }));
+      await cluster.settle(fleet.start(name, voters));
       await startOn(cluster, published, [name]);
       await cluster.pass(10_000);
     }
     const names = ['n1', 'n2', 'n3'];
     await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
-    await cluster.settle(Promise.all(names.map((name) => fleet.start(name, { data: '/data' }))));
+    await cluster.settle(Promise.all(names.map((name) => fleet.start(name, voters))));
     await startOn(cluster, published);
     assert.deepEqual(await totalsAfter(cluster, cluster.node('n1'), 15_000), ['north 3/2', 'south 4/1']);
   });
