@@ -115,7 +115,8 @@ describe('the registry in real processes', function registry() {
   });
 
   it('grows to three voters, and loses nothing when the leader is killed under load', async () => {
-    node = await start({});
+    // With `copies`, a node expects voters, and does not become its own.
+    node = await start({ copies: 3 });
     assert.deepEqual(await run(['ls']), [3]);
     const leader = spawn(
       'node',

@@ -36,7 +36,16 @@ describe('a real process whose clock jumps by a year', function wrongClock() {
   async function start(number: number, offsetMs: number, seeds: readonly string[]): Promise<Process> {
     const name = `n${number}`;
     const data = join(folder, name);
-    const options = { name, host: `127.0.0.${number}`, port: 0, seeds, label, joinTimeoutMs, data };
+    const options = {
+      name,
+      host: `127.0.0.${number}`,
+      port: 0,
+      seeds,
+      label,
+      joinTimeoutMs,
+      data,
+      registry: number === 1,
+    };
     const child = fork(join(import.meta.dirname, 'clock-program.ts'), [JSON.stringify(options), String(offsetMs)], {
       execArgv: [],
     });

@@ -112,7 +112,7 @@ describe('HTTP requests to a node that stops', function stoppingNode() {
         (error: unknown) => readField(error, 'code'),
       );
     assert.equal(await query(), 'not-found');
-    const server = await consoles.startNode({ data: consoles.folder(), history: {} });
+    const server = await consoles.startNode({ data: consoles.folder(), registry: true, history: {} });
     await eventually('the history is served', async () => (await query()) === 'ok');
     await server.stop();
     assert.equal(await query(), 'unavailable');

@@ -117,7 +117,7 @@ describe('the commands for operators', () => {
     await node.streams.define('orders');
     assert.match(
       await scalebus(['doctor', '--seed', node.address]),
-      /warning +stream orders: it has one replica.*copies: 3/s,
+      /warning +stream orders: it has one replica.*as voters/s,
     );
   });
 });
