@@ -1,5 +1,5 @@
 import type { Unlisten } from '../../base/listeners.ts';
-import { type Links, traitPrefix } from '../../cluster/link/api.ts';
+import type { Links } from '../../cluster/link/api.ts';
 import { dataDirectoryCapability } from '../../host/member-traits.ts';
 import { durableTraitFor040, isPeerOf040 } from '../../host/upgrade-from-0.4.ts';
 import type { NodeRegistry } from '../registry/api/voters.ts';
@@ -133,7 +133,7 @@ export class ClusterSetup {
       if (peer.role !== 'peer' || !peer.capabilities.has(dataDirectoryCapability)) continue;
       this.#hasSeenAnyDisk = true;
       if (isPeerOf040(peer.capabilities)) {
-        of040.set(peer.name, peer.capabilities.has(`${traitPrefix}${durableTraitFor040}`));
+        of040.set(peer.name, peer.capabilities.has(durableTraitFor040));
       }
     }
     this.#dataNodesOf040 = of040;
