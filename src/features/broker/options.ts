@@ -161,7 +161,7 @@ export const brokerLimits = fields({
   sharedStrategy: choice(['round-robin', ...groupStrategies], { defaultValue: 'round-robin' }),
   /**
    * When a message is acknowledged. With `handled`, the broker also waits for the programs, streams and bridges that
-   * consume it. With a data directory, it always waits for streams, bridges and rules.
+   * consume it. In a cluster with data, it always waits for streams, bridges and rules.
    */
   confirm: choice(['delivered', 'handled'], { defaultValue: 'delivered' }),
   /**

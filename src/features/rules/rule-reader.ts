@@ -63,8 +63,8 @@ export interface CompiledRule extends RuleStages {
   readonly filters: readonly CreateNode[];
   /**
    * True if a filter or an action can wait for something other than the storage of its output, such as an HTTP
-   * response. On a data node, such a rule must store an event before acknowledging it, or a crash would lose the
-   * remaining work.
+   * response. In a cluster with data, such a rule must store an event before acknowledging it, or a crash would lose
+   * the remaining work.
    */
   readonly mayWait: boolean;
   /** Limits the CPU time that the tenant's rules may use for expressions. Only a tenant's rule has one. */

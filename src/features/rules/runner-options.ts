@@ -63,8 +63,8 @@ export interface RuleStats {
   readonly lastError: RuleFailure | undefined;
   readonly paused: boolean;
   /**
-   * The number of keys, active alarms and outputs with unfinished actions that a stateful rule has on this node. On a
-   * data node, a rule with asynchronous steps has it too.
+   * The number of keys, active alarms and outputs with unfinished actions that a stateful rule has on this node. In a
+   * cluster with data, a rule with asynchronous steps has it too.
    */
   readonly state: { readonly keys: number; readonly alarms: number; readonly pending: number } | undefined;
   /** A notice that is set if the last change of the rule has reset its state. */

@@ -22,12 +22,13 @@ export function chooseSettings(
   definition: PlacementRole,
   { replicas, disks }: RoleDisks,
   strict: boolean,
-): Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'needsTwoHosts' | 'disksMin'> {
+): Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'needsTwoHosts' | 'disksMin' | 'needsDataNode'> {
   const { copies: requested = replicas ?? 2, lease = true, stored = true } = definition;
   const isVolatile = disks === 'others';
   const needsTwoHosts = replicas !== undefined && stored && requested > 1 && (strict || !isVolatile);
   const { confirmAlone = !needsTwoHosts } = definition;
-  if (!strict) return { copies: requested, lease, confirmAlone, needsTwoHosts };
+  if (!strict)
+    return { copies: requested, lease, confirmAlone, needsTwoHosts, needsDataNode: needsDataNode(definition, disks) };
   return {
     // A role stays strict until all its nodes agree, even if the definition here has one copy.
     copies: requested === 1 ? 2 : requested,
@@ -36,6 +37,11 @@ export function chooseSettings(
     needsTwoHosts,
     ...(isVolatile && chooseDisks(needsTwoHosts)),
   };
+}
+
+/** A role that is not strict only because it has one replica has not asked to stay available without that disk. */
+function needsDataNode({ strict }: PlacementRole, disks: RoleDisks['disks']): boolean {
+  return disks === 'others' && strict === 'if-replicated';
 }
 
 function chooseDisks(needsTwoHosts: boolean): Pick<RoleSettings, 'disksMin'> {

@@ -298,8 +298,8 @@ export interface SinkDirectory {
   /** All registered sinks, by id. */
   readonly listed: ReadonlyMap<string, Sink>;
   /**
-   * Returns the roles of a sink. Its nodes can run different versions of it, so this merges the entries of all nodes
-   * with a data directory, and the newest definition of each role wins. Returns `undefined` if there is no such node.
+   * Returns the roles of a sink. Its nodes can run different versions of it, so this merges the entries of all of them,
+   * and the newest definition of each role wins. Returns `undefined` if there is no such node.
    */
   rolesOf(id: string): readonly SinkRole[] | undefined;
   /** Returns the nodes with a data directory that run a bridge or rule, including offline ones. */

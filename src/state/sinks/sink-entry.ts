@@ -57,7 +57,7 @@ export function textToBacklogState(text: string): BacklogState {
 /** The registry entry of a sink. A stream has one. A bridge or rule has one for each node that runs it. */
 export interface SinkEntry extends Sink {
   readonly node?: string;
-  /** Set if `node` has no data directory, so that what the sink holds there is only in memory. */
+  /** Set if `node` has no data directory. */
   readonly isPlain?: true | undefined;
   /** Set if an earlier registry listed this sink, and no node has started it since. Such an entry has no `node`. */
   readonly isAwaited?: true | undefined;

@@ -92,7 +92,7 @@ describe('MQTT brokers with replication', function copies() {
     ['stays away', 1],
     ['is not needed after a stop', 0],
   ] as const) {
-    it(`log ${count} warnings if the second broker is late and ${then}`, async () => {
+    it(`log ${count} warnings if the other nodes are late and ${then}`, async () => {
       const lines: string[] = [];
       const logger = { ...silentLogger, warn: (text: string) => void lines.push(text) };
       const brokers = new SimBrokers(1, nodes, {}, { ...options, logger });

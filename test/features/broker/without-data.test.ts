@@ -126,6 +126,25 @@ describe('MQTT brokers without a data directory', function withoutData() {
       assert.deepEqual([...new Set(reader.payloads)], numbers(100));
     });
 
+    it(`acknowledge nothing from memory right after all ${voters.length} data nodes have stopped @slow`, async () => {
+      const brokers = createBrokers();
+      const { cluster } = brokers;
+      await startPlain(brokers, voters, voters);
+      await brokers.start(gateways, '', { seeds });
+      const clients = await leaveMessages(brokers);
+      const writer = await connect(brokers, 'g1', { clientId: 'writer', clean: true });
+      for (const name of voters) cluster.kill(name, 'reset');
+      for (const payload of numbers(15)) {
+        writer.publish('t', payload, 1);
+        await cluster.pass(300);
+      }
+      assert.equal(writer.acknowledged.size, 0);
+      cluster.failPower(...gateways);
+      await startPlain(brokers, voters, voters);
+      await brokers.start(['g2'], '', { seeds });
+      await assertKept(brokers, 'g2', clients);
+    });
+
     it(`admit nobody if they start while all ${voters.length} data nodes are down @slow`, async () => {
       const brokers = createBrokers();
       const { cluster } = brokers;

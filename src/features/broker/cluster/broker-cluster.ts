@@ -58,6 +58,8 @@ export interface BrokerClusterDeps {
   readonly replication: SessionReplication;
   /** True on a node with a data directory. */
   readonly hasDisk: boolean;
+  /** Says whether other nodes of the cluster have one. */
+  readonly durablePublisher?: { readonly isDurable: boolean } | undefined;
   readonly counters: BrokerCounters;
   readonly reports: ClientReports;
   readonly placement: Placement;
@@ -378,7 +380,7 @@ export class BrokerCluster {
 
   readonly #listReplicaOnlyNodes = (): readonly string[] => this.#slots.placedRole.listReplicaOnlyNodes?.() ?? [];
 
-  readonly #isDurable = (): boolean => this.#deps.hasDisk || this.#slots.placedRole.isStrict;
+  readonly #isDurable = (): boolean => this.#deps.hasDisk || this.#deps.durablePublisher?.isDurable === true;
 
   /**
    * Whether no client of this node can get a session. That is so if the broker is not ready yet, if strict replication

@@ -100,7 +100,7 @@ const pendingBytesMax = 128 * 1024 * 1024;
  *    be lost.
  * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and CPU budget. Beyond
  *    `capacity.decodedBytes` it waits encoded.
- * 3. Running (`#startActions`): its actions run. On a data node it then waits until their targets have stored what
+ * 3. Running (`#startActions`): its actions run. With data, it then waits until their targets have stored what
  *    they sent.
  * 4. Ended (`#finish`): its own work is done, but it waits until the earlier outputs of its key have ended too.
  * 5. Finished: it and all earlier outputs of its key have ended. It no longer counts against the capacity, and the

@@ -24,6 +24,7 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   else if (!confirmsAlone) confirmable = Math.min(confirmable, lastOnEnoughFollowers(context, ownership));
   // Until the view of the cluster is ready, this node may only seem to be alone.
   else if (context.settings.copies > 1 && !context.view.isReady) return;
+  if (context.settings.needsDataNode === true) confirmable = Math.min(confirmable, lastOnDataNode(context, ownership));
   // Confirm nothing while another node may have replaced this owner without its knowledge.
   if (confirmable <= ownership.confirmed || context.isStale) return;
   assertReplicated(ownership, confirmable, confirmsAlone);
@@ -173,6 +174,15 @@ function lastOnEnoughFollowers(context: RoleContext, { followers }: Ownership): 
   return context.settings.copies === 3 && responsiveCount >= 2
     ? Math.min(highestOnOtherHost, secondHighest)
     : highestOnOtherHost;
+}
+
+/** The last change that a follower with a data directory has. */
+function lastOnDataNode({ ranking }: RoleContext, { followers }: Ownership): number {
+  let last = -1;
+  for (const { node, acknowledgedNumber } of followers.values()) {
+    if (!ranking.isVolatile(node)) last = Math.max(last, acknowledgedNumber);
+  }
+  return last;
 }
 
 /**

@@ -346,6 +346,8 @@ export interface RoleSettings {
   readonly needsTwoHosts?: boolean;
   /** Set in a strict role if this node counts as no replica: the number of data nodes that a change needs. */
   readonly disksMin?: 1 | 2;
+  /** In a role that is not strict: a change needs a follower with a data directory, because this node has none. */
+  readonly needsDataNode?: boolean;
   /** No node has a data directory, so it is useless to wait for a replica that has returned without its records. */
   readonly isMemoryOnly?: boolean;
   /** This node only holds replicas for the others, and owns no slot. */
