@@ -162,9 +162,12 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
    * other nodes. They therefore know a service that is registered here by the time the start ends.
    */
   readonly onLinked?: (host: FeatureHost<Options>) => void;
-  /** Runs in `node.start()` when the node knows the cluster, and before it stores anything. It may refuse the start. */
-  readonly checkJoin?: (host: FeatureHost<Options>) => Promise<void>;
-  /** Runs in `node.start()` after every `checkJoin`. If it rejects, the start fails. */
+  /**
+   * Loads a check that may refuse the start of a node with a data directory. It runs when the node knows the cluster,
+   * and before it stores anything.
+   */
+  readonly loadJoinCheck?: () => Promise<(host: FeatureHost<Options>) => Promise<void>>;
+  /** Runs in `node.start()` after the checks of `loadJoinCheck`. If it rejects, the start fails. */
   readonly onJoined?: (host: FeatureHost<Options>) => Promise<void>;
   /** Runs as the last step of `node.start()`. */
   readonly onRunning?: (host: FeatureHost<Options>) => void;
@@ -174,13 +177,14 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
 export function defineFeature<Running extends RunningFeature, Api, Options>(
   feature: Feature<Running, Api, Options>,
 ): Feature<Running, Api, Options> {
-  const { load, kinds, documents } = feature;
+  const { load, kinds, documents, loadJoinCheck } = feature;
   // Even `import()` of an already loaded module may take a turn of the real event loop, so the loaders are memoized.
   return {
     ...feature,
     ...(load && { load: loadOnce(load) }),
     ...(kinds && { kinds: loadOnce(kinds) }),
     ...(documents && { documents: loadOnce(documents) }),
+    ...(loadJoinCheck && { loadJoinCheck: loadOnce(loadJoinCheck) }),
   };
 }
 
@@ -194,8 +198,9 @@ export function extend<Value, Options>(
 
 /** Preloads the code of features. The simulator does this first, because loading takes real time. */
 export async function loadFeatures(features: readonly Feature[]): Promise<void> {
-  const loaders = features.flatMap(({ load, kinds, documents, extensions = [] }) => [
+  const loaders = features.flatMap(({ load, loadJoinCheck, kinds, documents, extensions = [] }) => [
     load,
+    loadJoinCheck,
     kinds,
     documents,
     ...extensions.map((one) => one.load),

@@ -56,7 +56,7 @@ import { NodeLogger } from './telemetry/node-logger.ts';
  * waits for it.
  *
  * Start order: storage, cluster parts (`startParts`), `onLinked` hooks, wait for the peers' tables of services and
- * subscriptions, `checkJoin` hooks, `onJoined` hooks, `onRunning` hooks.
+ * subscriptions, join checks, `onJoined` hooks, `onRunning` hooks.
  *
  * Each feature declares a stage in which it stops: `first` if it runs application code, `work` by default, `storage` if
  * it records the events of other features, and `last` if they may hold its locks.
@@ -300,7 +300,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       checkOldMembers();
       // A clone that has met its original by now never opens its voter and its replicas.
       cloneGuard.check();
-      for (const { checkJoin } of this.#declaredFeatures) await checkJoin?.(this);
+      if (this.#storage !== undefined) await this.#checkJoin();
       this.#clockWatch.startStoring();
       for (const { onJoined } of this.#declaredFeatures) await onJoined?.(this);
       cloneGuard.check();
@@ -316,6 +316,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.#state = 'running';
     watchHealth(this);
     for (const { onRunning } of this.#declaredFeatures) onRunning?.(this);
+  }
+
+  async #checkJoin(): Promise<void> {
+    for (const { loadJoinCheck } of this.#declaredFeatures) await (await loadJoinCheck?.())?.(this);
   }
 
   #explainFailedStart(error: unknown): unknown {

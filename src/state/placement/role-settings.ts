@@ -27,8 +27,9 @@ export function chooseSettings(
   const isVolatile = disks === 'others';
   const needsTwoHosts = replicas !== undefined && stored && requested > 1 && (strict || !isVolatile);
   const { confirmAlone = !needsTwoHosts } = definition;
-  if (!strict)
+  if (!strict) {
     return { copies: requested, lease, confirmAlone, needsTwoHosts, needsDataNode: needsDataNode(definition, disks) };
+  }
   return {
     // A role stays strict until all its nodes agree, even if the definition here has one copy.
     copies: requested === 1 ? 2 : requested,

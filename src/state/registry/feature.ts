@@ -1,7 +1,7 @@
 import { defineFeature, type Feature } from '../../host/feature.ts';
 import { awaitFirstSession } from './first-session.ts';
 import { NodeRegistry, type RegistryHostOptions, type RunningRegistry } from './node-registry.ts';
-import { ownVoterOf, settleVoters } from './settle-voters.ts';
+import { ownVoterOf } from './own-voter.ts';
 
 /** Keys that all nodes agree on, with locks, elections and a service directory. */
 export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOptions> = defineFeature({
@@ -14,7 +14,7 @@ export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOption
       () => host.use(registry),
       () => host.holdStop(),
     ),
-  checkJoin: settleVoters,
+  loadJoinCheck: async () => (await import('./settle-voters.ts')).settleVoters,
   onJoined: async (host) => {
     const { options, environment } = host;
     const { isGiven } = options.registry;

@@ -14,7 +14,7 @@ import type { RegistryServer } from './embedded/registry-server.ts';
 import { readMark, soleVoterKey } from './embedded/voter-disk.ts';
 import type { RegistryHostOptions } from './node-registry.ts';
 import { countVoters } from './options.ts';
-import { ownVoterOf } from './settle-voters.ts';
+import { ownVoterOf } from './own-voter.ts';
 
 type Host = FeatureHost<RegistryHostOptions>;
 

@@ -3,7 +3,6 @@ import { ClusterError } from '../../base/errors.ts';
 import { bytesToText } from '../../base/text.ts';
 import { waitUntil } from '../../base/time/waiting.ts';
 import type { FeatureHost } from '../../host/feature.ts';
-import { perNode } from '../../host/host-of.ts';
 import { dataDirectoryCapability, findConfiguredVoters } from '../../host/member-traits.ts';
 import { countNamedNodes } from '../../host/named-nodes.ts';
 import { healthOf } from '../../host/node-health.ts';
@@ -21,6 +20,7 @@ import {
 } from './machine/choose-voters.ts';
 import type { RegistryHostOptions } from './node-registry.ts';
 import { countVoters } from './options.ts';
+import { ownVoterOf } from './own-voter.ts';
 
 type Host = FeatureHost<RegistryHostOptions>;
 
@@ -28,15 +28,11 @@ type Host = FeatureHost<RegistryHostOptions>;
 const waitMsMax = 300_000;
 const replicasKey = 'replicas';
 
-/** Whether the node is the only voter although its options name none. */
-export const ownVoterOf = perNode('own voter', () => ({ isOwnVoter: false }));
-
 /**
  * Settles the registry and the number of replicas of a node with a data directory. Rejects with `invalid-options` if
  * its options lack something, and has then stored nothing.
  */
 export async function settleVoters(host: Host): Promise<void> {
-  if (host.storage === undefined) return;
   const choice = await awaitChoice(host);
   if (choice.kind === 'wait' || choice.kind === 'refuse') throw new ClusterError('invalid-options', choice.reason);
   const setup = readSetup(host);

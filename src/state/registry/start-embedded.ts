@@ -22,7 +22,7 @@ import { noteOpening } from '../../host/readiness.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { registryMetrics } from './registry-metrics.ts';
 import { startUnlessRenamed } from './renamed-voter.ts';
-import { ownVoterOf } from './settle-voters.ts';
+import { ownVoterOf } from './own-voter.ts';
 
 /** The embedded registry on a running node. */
 export interface RunningEmbedded extends RegistryProvider {

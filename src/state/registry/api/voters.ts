@@ -1,5 +1,5 @@
 export type { NodeRegistry, Voters } from '../node-registry.ts';
-export { ownVoterOf } from '../settle-voters.ts';
+export { ownVoterOf } from '../own-voter.ts';
 
 /**
  * A hint for errors about unreachable voters, because overloaded voters cannot be distinguished from ones that are
