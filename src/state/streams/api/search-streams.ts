@@ -74,5 +74,5 @@ export async function removeStream(host: FeatureHost, name: string): Promise<voi
     streams.local?.holdsReplica(name) !== true && (await registryApi.get(lostNodePath(location.home))) !== undefined;
   if (!isLeaderLost) return streams.remove(streamName);
   directory.forgetLeader(name);
-  return sinks?.removeListed('stream', name);
+  return sinks.removeListed('stream', name);
 }
