@@ -180,7 +180,7 @@ function lastOnEnoughFollowers(context: RoleContext, { followers }: Ownership): 
 function lastOnDataNode({ ranking }: RoleContext, { followers }: Ownership): number {
   let last = -1;
   for (const { node, acknowledgedNumber } of followers.values()) {
-    if (!ranking.isVolatile(node)) last = Math.max(last, acknowledgedNumber);
+    if (ranking.has(node) && !ranking.isVolatile(node)) last = Math.max(last, acknowledgedNumber);
   }
   return last;
 }
