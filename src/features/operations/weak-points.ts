@@ -132,7 +132,7 @@ function checkRegistry({ voters, self }: StorageLayout): readonly WeakPoint[] {
     {
       subject: 'registry',
       message,
-      remedy: 'name three in the option `registry`, and add two voters with `scalebus registry voters add`',
+      remedy: 'add two voters with `scalebus registry voters add`, and name all three in the option `registry`',
     },
   ];
 }
