@@ -319,7 +319,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   async #checkJoin(): Promise<void> {
-    for (const { loadJoinCheck } of this.#declaredFeatures) await (await loadJoinCheck?.())?.(this);
+    for (const { loadJoinCheck } of this.#declaredFeatures) {
+      const check = await loadJoinCheck?.();
+      await check?.(this);
+    }
   }
 
   #explainFailedStart(error: unknown): unknown {
