@@ -60,9 +60,9 @@ export class ClusterSetup {
 
   /** True if a role that is strict by default has to wait for a registry. */
   get missesRegistry(): boolean {
-    const { isStrictByDefault, isReachable, clusterData, links } = this.#deps;
+    const { isStrictByDefault, isReachable, links } = this.#deps;
     // Seeds that are all down may have the records, even on one machine.
-    const awaitsSeeds = clusterData.state === 'unknown' && links.links().length === 0;
+    const awaitsSeeds = this.isDataUnknown && links.links().length === 0;
     return isStrictByDefault && (isReachable || awaitsSeeds) && !this.hasRegistry;
   }
 

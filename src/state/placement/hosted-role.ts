@@ -396,7 +396,7 @@ export class HostedRole implements PlacedRole {
     // not forgotten, and the format 1 leaves the stored record format as it is. `tick` updates both.
     this.#store?.setMetadata(this.#phases.updateKnownPeers('new'), 1);
     this.#roleMachine.context.settings = this.#createSettings();
-    this.#roleMachine.context.hasMixedModes = this.#mode.isMixed || this.#isModeUnknown;
+    this.#roleMachine.context.isModeUnsettled = this.#mode.isMixed || this.#isModeUnknown;
     this.#roleMachine.setCandidates(candidates, clock.now());
   }
 

@@ -10,6 +10,10 @@ export interface RoleDisks {
   readonly disks: 'own' | 'others' | 'none';
 }
 
+type ReplicaSettings = Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'disksMin' | 'needsDataNode'> & {
+  readonly needsTwoHosts: boolean;
+};
+
 /**
  * Computes the replication settings in effect for a placement *role*, which is one kind of keys. They follow from the
  * role's definition, the data nodes, and whether it is now *strict*, that is, records its owners in the registry.
@@ -22,31 +26,30 @@ export function chooseSettings(
   definition: PlacementRole,
   { replicas, disks }: RoleDisks,
   strict: boolean,
-): Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'needsTwoHosts' | 'disksMin' | 'needsDataNode'> {
+): ReplicaSettings {
   const { copies: requested = replicas ?? 2, lease = true, stored = true } = definition;
   const isVolatile = disks === 'others';
   const needsTwoHosts = replicas !== undefined && stored && requested > 1 && (strict || !isVolatile);
   const { confirmAlone = !needsTwoHosts } = definition;
-  if (!strict) {
-    return { copies: requested, lease, confirmAlone, needsTwoHosts, needsDataNode: needsDataNode(definition, disks) };
-  }
+  const settings = { copies: requested, lease, confirmAlone, needsTwoHosts };
+  if (strict) return toStrictSettings(settings, definition, disks);
+  // A role that is not strict only because it has one replica has not asked to stay available without that disk.
+  return { ...settings, needsDataNode: isVolatile && definition.strict === 'if-replicated' };
+}
+
+function toStrictSettings(
+  { copies, confirmAlone, needsTwoHosts }: ReplicaSettings,
+  definition: PlacementRole,
+  disks: RoleDisks['disks'],
+): ReplicaSettings {
   return {
     // A role stays strict until all its nodes agree, even if the definition here has one copy.
-    copies: requested === 1 ? 2 : requested,
+    copies: copies === 1 ? 2 : copies,
     lease: false,
     confirmAlone: confirmAlone && !needsTwoHosts && isOneReplicaEnough(definition, disks),
     needsTwoHosts,
-    ...(isVolatile && chooseDisks(needsTwoHosts)),
+    ...(disks === 'others' && { disksMin: needsTwoHosts ? 2 : 1 }),
   };
-}
-
-/** A role that is not strict only because it has one replica has not asked to stay available without that disk. */
-function needsDataNode({ strict }: PlacementRole, disks: RoleDisks['disks']): boolean {
-  return disks === 'others' && strict === 'if-replicated';
-}
-
-function chooseDisks(needsTwoHosts: boolean): Pick<RoleSettings, 'disksMin'> {
-  return { disksMin: needsTwoHosts ? 2 : 1 };
 }
 
 /**

@@ -140,7 +140,7 @@ export class RoleContext {
    * True while another node of the role differs in `strict`, and one of the two is about to change; or while this node
    * cannot rule that out, because it has not met the data nodes.
    */
-  hasMixedModes = false;
+  isModeUnsettled = false;
   /** Whether this node was recently in the majority or the minority of a partition. */
   standing: Standing = 'unknown';
   readonly sessionGap: SessionGap = new SessionGap();
@@ -224,7 +224,7 @@ export class RoleContext {
   /** True if this node may become the owner of slots now. */
   get mayOwn(): boolean {
     const hasSession = this.ledger === undefined || this.ledger.session !== undefined;
-    const isAble = !this.isRestoring && !this.isClosing && !this.isStandingBy && !this.hasMixedModes;
+    const isAble = !this.isRestoring && !this.isClosing && !this.isStandingBy && !this.isModeUnsettled;
     return this.view.isReady && isAble && hasSession && !this.isStale;
   }
 
