@@ -1,3 +1,4 @@
+import type { PlainLinksFor040 } from './upgrade-from-0.4.ts';
 import type { ZoneOf } from './zones.ts';
 import type { FeatureBus } from '../cluster/bus/built-in-bus.ts';
 import type { LinkManager } from '../cluster/link/link-manager.ts';
@@ -19,6 +20,7 @@ export interface ClusterParts {
   /** Without a `keyRing`, gossip is not encrypted. */
   readonly membership: Membership & { readonly keyRing: KeyRing | undefined };
   readonly links: LinkManager;
+  readonly plainLinks: PlainLinksFor040;
   /** Rate limit for logins with a wrong password or key, shared by all entry points. */
   readonly guesses: GuessLimit;
   readonly rpc: RpcManager;

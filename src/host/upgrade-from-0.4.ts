@@ -4,6 +4,8 @@
  * The next release deletes this file, and the compiler then finds each use. It will not find the order of
  * registration in `serveHolder` of the devices, which is free from then on.
  */
+import type { Clock } from '../base/clock.ts';
+import { type LinkEvent, type LinkPeer, traitPrefix } from '../cluster/link/api.ts';
 import { findConfiguredVoters } from './member-traits.ts';
 
 /**
@@ -132,3 +134,51 @@ export function mayBeSilentVoterOf040(peer: {
 
 /** Time for that row to follow the link. A voter that has just started must first open its log. */
 export const voterRowDelayMsOf040 = 10_000;
+
+/** How long a member of 0.4.0 may be away, as for a restart, before the upgrade counts as finished. */
+export const plainMemberGraceMs = 300_000;
+const encryptedOnlyTrait = `${traitPrefix}encrypted-only`;
+
+/**
+ * Decides which peers of 0.4.0 still get a link, although they cannot encrypt it. Only a peer that has proved its key
+ * gets this far, so the decision guards against a forgotten old program, and not against the network.
+ */
+export class PlainLinksFor040 {
+  /** Returns the release with which an edge has last connected. The hub sets it. */
+  findEdgeRelease: (edge: string) => string | undefined = () => undefined;
+  readonly #clock: Clock;
+  #plainMembers = 0;
+  /** When the last plain link to a member ended, or when this node started. */
+  #lastPlainMs: number;
+  /** Once true, it stays true until the node stops. A node that restarts learns it again from its peers. */
+  #isUpgraded = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#lastPlainMs = clock.now();
+  }
+
+  allows({ role, account }: LinkPeer): boolean {
+    if (account !== undefined) return this.findEdgeRelease(account)?.startsWith('0.4.') ?? true;
+    return role === 'peer' ? !this.#hasUpgradeEnded() : this.#plainMembers > 0;
+  }
+
+  listTraits(): readonly string[] {
+    return this.#hasUpgradeEnded() ? [encryptedOnlyTrait] : [];
+  }
+
+  onLink({ kind, link: { peer, isEncrypted } }: LinkEvent): void {
+    if (peer.role !== 'peer') return;
+    if (isEncrypted === true) {
+      this.#isUpgraded ||= kind === 'up' && this.#plainMembers === 0 && peer.capabilities.has(encryptedOnlyTrait);
+    } else {
+      this.#plainMembers += kind === 'up' ? 1 : -1;
+      this.#lastPlainMs = this.#clock.now();
+    }
+  }
+
+  #hasUpgradeEnded(): boolean {
+    this.#isUpgraded ||= this.#plainMembers === 0 && this.#clock.now() - this.#lastPlainMs > plainMemberGraceMs;
+    return this.#isUpgraded;
+  }
+}

@@ -32,7 +32,7 @@ import { EarlyConnections } from './guests/early-connections.ts';
 import { type NodePorts, openNodePorts } from './node-ports.ts';
 import { createMembership, type NodeMembership } from './node-membership.ts';
 import type { ResolvedCoreOptions } from './options/core-options.ts';
-import { capabilitiesFor040 } from '../host/upgrade-from-0.4.ts';
+import { capabilitiesFor040, PlainLinksFor040 } from '../host/upgrade-from-0.4.ts';
 import { StopSteps } from '../host/stop-steps.ts';
 import { announceZone, createZoneOf } from '../host/zones.ts';
 import { startTelemetry } from './telemetry/start-telemetry.ts';
@@ -110,7 +110,9 @@ export async function startParts(
     const loginLimit = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);
     const linkParts = { membership, guesses: loginLimit, accounts, createEngine, codec: busCodec, ports, listTraits };
-    const links = createLinks(environment, options, linkParts);
+    const plainLinks = new PlainLinksFor040(clock);
+    const links = createLinks(environment, options, { ...linkParts, plainLinks });
+    links.listen((event) => plainLinks.onLink(event));
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
     links.start();
@@ -135,6 +137,7 @@ export async function startParts(
       address,
       membership,
       links,
+      plainLinks,
       guesses: loginLimit,
       tables,
       ...featureTables,
@@ -291,7 +294,7 @@ function certifyGossip(
 function createLinks(
   environment: NodeEnvironment,
   options: ResolvedCoreOptions,
-  parts: Pick<RunningParts, 'membership' | 'guesses'> & {
+  parts: Pick<RunningParts, 'membership' | 'guesses' | 'plainLinks'> & {
     readonly accounts: LinkAccounts;
     readonly createEngine: EngineFactory;
     readonly ports: NodePorts;
@@ -299,7 +302,7 @@ function createLinks(
     readonly listTraits: () => readonly string[];
   },
 ): LinkManager {
-  const { membership, guesses: loginLimit, createEngine } = parts;
+  const { membership, guesses: loginLimit, createEngine, plainLinks } = parts;
   const { clock, random, secrets, connections, logger, metrics } = environment;
   const { name, epoch, address } = membership.self;
   const isOwnAddress = advertisesOwnSocket(options.advertise, parts.ports.local, environment.processFacts);
@@ -318,7 +321,8 @@ function createLinks(
       createEngine,
       createWebSocketDetector: options.createWebSocketDetector,
     },
-    withLiveOptions(membership.keyRing, parts.listTraits, {
+    withLiveOptions(membership.keyRing, () => [...parts.listTraits(), ...plainLinks.listTraits()], {
+      allowsPlain: (peer) => plainLinks.allows(peer),
       authenticate: options.authenticate,
       logIn: options.logIn,
       connectAccount: (account, end) => parts.accounts.connect(account, end),

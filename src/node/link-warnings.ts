@@ -46,6 +46,7 @@ export function raiseLinkWarnings(
 
 function describeRefusal({ fault, fields }: LinkErrorReport): { cause: string; remedy: string } | undefined {
   if (fault === 'old-member') return { cause: 'it is older than 0.4.0', remedy: upgradeAdvice };
+  if (fault === 'plain-peer') return { cause: 'it cannot encrypt one', remedy: 'upgrade it to 0.5.0' };
   const remedy = 'give it a valid certificate for its name from an authority in tls.ca';
   if (fault === 'tls-failed') return { cause: `its TLS handshake fails with ${String(fields['reason'])}`, remedy };
   return fault === 'wrong-certificate' ? { cause: 'its TLS certificate does not contain its name', remedy } : undefined;

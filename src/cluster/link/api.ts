@@ -118,6 +118,8 @@ export interface Link<View = PayloadView> {
    * rejects it.
    */
   readonly payloadMaxBytes: number;
+  /** @internal Whether its connection uses TLS. */
+  readonly isEncrypted?: boolean;
   /** @internal Absent if the link has no socket. */
   readonly reads?: SocketReads;
   /**

@@ -4,7 +4,14 @@ import type { Connection, Connections, DialFailure } from '../../io/transport/co
 import { findTlsError } from '../../io/transport/tls-errors.ts';
 import type { LinkPeer } from './api.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.ts';
+import {
+  HelloDialer,
+  type HelloConnection,
+  type HelloDeps,
+  type HelloIntent,
+  type HelloOutcome,
+  type HelloRefusal,
+} from './hello-dialer.ts';
 import type { LinkHub } from './link-hub.ts';
 import type { RsocketLink } from './rsocket-link.ts';
 
@@ -64,14 +71,24 @@ export class Dial {
       connection.destroy();
       return;
     }
+    const { hub, hello } = this.#deps;
+    const current = {
+      link: this.#watch(hub.create(connection, true)),
+      encrypt: (encrypt, psk) => void (current.link = this.#watch(hub.encrypt(current.link, encrypt, psk))),
+    } satisfies HelloConnection;
+    new HelloDialer(hello, this.#intent, current, (outcome) => this.#onHello(current.link, outcome)).start();
+  }
+
+  /** Makes a link the one of this attempt, and starts its timeout. */
+  #watch(link: RsocketLink): RsocketLink {
     const { hub, clock, hello } = this.#deps;
-    const link = hub.create(connection, true);
     this.#link = link;
+    this.#cancelTimer?.();
     this.#cancelTimer = clock.setTimer(after(clock.now(), hello.options.helloTimeoutMs), () => {
       hub.metrics.count('hello-timeout');
       link.close('silent');
     });
-    new HelloDialer(hello, this.#intent, link, (outcome) => this.#onHello(link, outcome)).start();
+    return link;
   }
 
   #onHello(link: RsocketLink, outcome: HelloOutcome): void {

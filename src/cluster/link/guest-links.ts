@@ -66,7 +66,7 @@ export class GuestLinks implements Links {
       onEnded: () => this.#drain.check(),
     });
     const self = { ...deps.self, role: 'guest', address: deps.address ?? '' } as const;
-    const hello = { self, secrets: deps.secrets, options };
+    const hello = { self, secrets: deps.secrets, encrypt: deps.connections.encrypt, options };
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello };
     this.direct = new DirectLinks(this.#dialDeps);
     this.#exchanger = new Exchanger(this.#dialDeps, options);

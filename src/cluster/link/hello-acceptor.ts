@@ -3,9 +3,19 @@ import { isNodeName } from '../../base/ids.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { textToBytes } from '../../base/text.ts';
 import { type IncomingStream, type LinkPeer, type Stream, type StreamSink, streamErrorCodes } from './api.ts';
-import { commonVersion, type HelloDeps, type HelloRefusal, introduce, isOtherCluster, toPeer } from './hello-dialer.ts';
+import {
+  commonVersion,
+  type HelloConnection,
+  type HelloDeps,
+  type HelloRefusal,
+  introduce,
+  isOtherCluster,
+  toPeer,
+} from './hello-dialer.ts';
 import {
   decodeHello,
+  deriveLinkKey,
+  encryptionCapability,
   encodeHello,
   encodeWelcome,
   type HelloMessage,
@@ -38,6 +48,7 @@ export interface HelloAcceptorDeps extends HelloDeps {
   readonly errorLog: LinkErrorLog;
   /** The address that the connection comes from. */
   readonly remote: string;
+  readonly connection: HelloConnection;
 }
 
 /**
@@ -107,7 +118,7 @@ export class HelloAcceptor {
   }
 
   #onProof(stream: Stream, bytes: Uint8Array, isLinkRequested: boolean): void {
-    const { secrets, options, guesses: guessLimit } = this.#deps;
+    const { secrets, guesses: guessLimit } = this.#deps;
     const message = must(this.#message, 'a hello before its proof');
     const login = this.#toLogin(message);
     // Each connection gets only one attempt.
@@ -125,19 +136,30 @@ export class HelloAcceptor {
       refuseHello(stream, 'wrong-key');
       return;
     }
+    this.#onProved(stream, message, key, isLinkRequested);
+  }
+
+  #onProved(stream: Stream, message: HelloMessage, key: Uint8Array, isLinkRequested: boolean): void {
+    const { secrets, options, connection, errorLog } = this.#deps;
     const welcome = (): void =>
       stream.nextAndComplete(emptyBytes, withProof(encodeWelcome(), prove(secrets, key, 'acceptor', this.#transcript)));
-    if (!isLinkRequested) {
+    const announced = toPeer(message, commonVersion(message, options.wireVersions) ?? 0, options.capabilities);
+    const account = this.#account;
+    const peer = account === undefined ? announced : { ...announced, name: nameAccountLink(message), account };
+    const encrypt = key.length === 0 || connection.link.isEncrypted ? undefined : this.#deps.encrypt;
+    // The kind of the proof does not count here, because no proof covers it.
+    if (encrypt !== undefined && message.capabilities.includes(encryptionCapability)) {
       welcome();
-      return;
+      this.#state = 'challenged';
+      connection.encrypt(encrypt, deriveLinkKey(secrets, key, this.#transcript));
+    } else if (!isLinkRequested) {
+      welcome();
+    } else if (encrypt === undefined || options.allowsPlain(peer)) {
+      this.#onAuthenticated({ message, peer, welcome, refuse: (why) => refuseHello(stream, why) });
+    } else {
+      errorLog.report('plain-peer', account ?? (peer.role === 'peer' ? peer.name : remoteToHost(this.#deps.remote)));
+      refuseHello(stream, 'incompatible');
     }
-    const peer = toPeer(message, commonVersion(message, options.wireVersions) ?? 0, options.capabilities);
-    this.#onAuthenticated({
-      message,
-      peer: this.#account === undefined ? peer : { ...peer, name: nameAccountLink(message), account: this.#account },
-      welcome,
-      refuse: (why) => refuseHello(stream, why),
-    });
   }
 
   /**

@@ -12,9 +12,12 @@ import {
   traitPrefix,
 } from './api.ts';
 import type { Secrets } from '../../base/secrets.ts';
+import type { EncryptConnection } from '../../io/transport/connections.ts';
 import { connectionErrorCodes } from './machine/frame.ts';
 import {
   decodeHello,
+  deriveLinkKey,
+  encryptionCapability,
   encodeHello,
   encodeProof,
   type HelloMessage,
@@ -68,6 +71,8 @@ export type HelloRefusal =
   | 'incompatible'
   /** The other side is a node from before 0.4.0. */
   | 'too-old'
+  /** The other side cannot encrypt the link, and this side no longer accepts that. */
+  | 'plain'
   /** One side belongs to a cluster restored from a backup, and the other does not belong to that cluster. */
   | 'other-cluster'
   // The two nodes already have a link, which wins the tie-break.
@@ -93,6 +98,13 @@ export type HelloOutcome =
   | { readonly kind: 'welcome'; readonly peer: LinkPeer }
   | { readonly kind: 'refused'; readonly why: HelloRefusal };
 
+/** The connection on which a handshake runs. */
+export interface HelloConnection {
+  /** The current link, which `encrypt` replaces. */
+  readonly link: RsocketLink;
+  encrypt(encrypt: EncryptConnection, psk: Uint8Array): void;
+}
+
 /**
  * The dialer's side of the handshake that authenticates a new connection to a node. `Dial` runs it. See
  * `hello-message.ts` for the messages.
@@ -106,7 +118,8 @@ export type HelloOutcome =
  * timeout, and closes the link after a refusal.
  */
 export class HelloDialer {
-  readonly #link: RsocketLink;
+  readonly #connection: HelloConnection;
+  readonly #encrypt: EncryptConnection | undefined;
   readonly #secrets: Secrets;
   readonly #options: LinkOptions;
   readonly #done: (outcome: HelloOutcome) => void;
@@ -114,10 +127,19 @@ export class HelloDialer {
   readonly #hello: Uint8Array;
   readonly #self: Introduction;
   readonly #epochs: EpochMemory | undefined;
+  /** Read once, so that a rotation during the handshake cannot give the proof and TLS different keys. */
+  readonly #key: Uint8Array;
   #isDone = false;
 
-  constructor(deps: HelloDeps, intent: HelloIntent, link: RsocketLink, done: (outcome: HelloOutcome) => void) {
-    this.#link = link;
+  constructor(
+    deps: HelloDeps,
+    intent: HelloIntent,
+    connection: HelloConnection,
+    done: (outcome: HelloOutcome) => void,
+  ) {
+    this.#connection = connection;
+    this.#encrypt = deps.encrypt;
+    this.#key = deps.options.keys[0] ?? emptyBytes;
     this.#secrets = deps.secrets;
     this.#options = deps.options;
     this.#self = deps.self;
@@ -145,7 +167,7 @@ export class HelloDialer {
 
   #checkChallenge(message: HelloMessage, transcript: Transcript): void {
     const version = commonVersion(message, this.#options.wireVersions);
-    if (!isCertifiedAs(this.#link, message.name, this.#options)) {
+    if (!isCertifiedAs(this.#connection.link, message.name, this.#options)) {
       this.fail('wrong-certificate');
     } else if (isOtherCluster(message, this.#self, this.#options)) {
       this.fail('other-cluster');
@@ -164,9 +186,20 @@ export class HelloDialer {
         this.fail('stale');
       });
     } else {
-      const peer = toPeer(message, version, this.#options.capabilities);
-      this.#prove('proof', transcript, () => this.#finish({ kind: 'welcome', peer }));
+      this.#requestLink(message, toPeer(message, version, this.#options.capabilities), transcript);
     }
+  }
+
+  #requestLink(challenge: HelloMessage, peer: LinkPeer, transcript: Transcript): void {
+    const request = (): void => this.#prove('proof', transcript, () => this.#finish({ kind: 'welcome', peer }));
+    const encrypt = this.#key.length === 0 ? undefined : this.#encrypt;
+    if (encrypt !== undefined && challenge.capabilities.includes(encryptionCapability)) {
+      this.#prove('question', transcript, () => {
+        this.#connection.encrypt(encrypt, deriveLinkKey(this.#secrets, this.#key, transcript));
+        request();
+      });
+    } else if (encrypt === undefined || this.#options.allowsPlain(peer)) request();
+    else this.fail('plain');
   }
 
   /**
@@ -174,7 +207,7 @@ export class HelloDialer {
    * acceptor then makes the connection a link. With `question`, it only returns its own proof.
    */
   #prove(kind: 'proof' | 'question', transcript: Transcript, next: () => void): void {
-    const proof = prove(this.#secrets, this.#options.keys[0] ?? emptyBytes, 'dialer', transcript);
+    const proof = prove(this.#secrets, this.#key, 'dialer', transcript);
     this.#sendRequest(withProof(encodeProof(kind), proof), (welcome) => {
       if (this.#hasProof(welcome, transcript)) next();
       else this.fail('wrong-key');
@@ -192,7 +225,7 @@ export class HelloDialer {
       this.fail(failure.kind === 'link' ? this.#classifyEnd(failure.reason) : findRefusal(failure.data));
     };
     const sink = new ResponseSink(next, () => this.fail('malformed'), onFail);
-    if (typeof this.#link.openHandshakeStream(helloByte, request, sink) === 'string') this.fail('closed');
+    if (typeof this.#connection.link.openHandshakeStream(helloByte, request, sink) === 'string') this.fail('closed');
   }
 
   /**
@@ -200,7 +233,7 @@ export class HelloDialer {
    * resets the connection when it is full or stopping.
    */
   #classifyEnd(reason: LinkEndReason): HelloRefusal {
-    const { end } = this.#link;
+    const { end } = this.#connection.link;
     if (reason === 'silent' || reason === 'reset') return reason;
     if (end === undefined) return 'no-node';
     // `end` describes the ERROR frame that ended the connection. If this side sent it, the other side broke the
@@ -220,6 +253,7 @@ export class HelloDialer {
 export interface HelloDeps {
   readonly self: Introduction;
   readonly secrets: Secrets;
+  readonly encrypt?: EncryptConnection | undefined;
   readonly options: LinkOptions;
   /** Known epochs. If undefined, as for guests, epochs are not compared. */
   readonly epochs?: EpochMemory;
@@ -235,13 +269,15 @@ export interface EpochMemory {
 
 /** Builds this side's hello or challenge for the node `receiver`, with a new nonce. */
 export function introduce(deps: HelloDeps, receiver: string): HelloMessage {
-  const { capabilities } = deps.options;
+  const capabilities = [...deps.options.capabilities];
+  if (deps.self.role === 'peer') capabilities.push(memberCapability);
+  if (deps.encrypt !== undefined) capabilities.push(encryptionCapability);
   return {
     ...deps.self,
     purpose: 'link',
     wireMin: deps.options.wireVersions.min,
     wireMax: deps.options.wireVersions.max,
-    capabilities: deps.self.role === 'peer' ? [...capabilities, memberCapability] : capabilities,
+    capabilities,
     nonce: deps.secrets.randomBytes(nonceBytes),
     insists: false,
     expectedName: '',

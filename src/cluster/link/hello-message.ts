@@ -8,6 +8,9 @@
  *
  * A dialer that needs only the acceptor's proof, and no link, sends its own proof with the kind `question`.
  *
+ * If there is a key and both sides announce `encryptionCapability`, the first proof never makes a link. After its
+ * welcome, both sides start TLS with the key of `deriveLinkKey`, and the dialer sends SETUP and its proof again.
+ *
  * A proof is the HMAC-SHA-256 of a label and both whole messages under the cluster key, so it covers names, epochs,
  * both nonces, versions and capabilities. A message is a version byte (1), a kind byte, and fields of (tag, length,
  * bytes). Unknown tags are skipped.
@@ -119,6 +122,9 @@ export interface Transcript {
   readonly challenge: Uint8Array;
 }
 
+/** Announced by a side that can encrypt a plain connection. The proofs cover it, so nobody can remove it in transit. */
+export const encryptionCapability = 'psk-tls-1';
+
 /** Returns the proof of one side under one key. */
 export function prove(
   secrets: Secrets,
@@ -126,8 +132,17 @@ export function prove(
   side: 'dialer' | 'acceptor',
   transcript: Transcript,
 ): Uint8Array {
+  return sign(secrets, key, side, transcript);
+}
+
+/** Returns the pre-shared key for TLS. It is never sent, and fits only the connection that had this handshake. */
+export function deriveLinkKey(secrets: Secrets, key: Uint8Array, transcript: Transcript): Uint8Array {
+  return sign(secrets, key, 'encryption', transcript);
+}
+
+function sign(secrets: Secrets, key: Uint8Array, label: string, transcript: Transcript): Uint8Array {
   const writer = new ByteWriter(1024);
-  writer.text(`scalebus link ${side}`);
+  writer.text(`scalebus link ${label}`);
   writer.block(transcript.hello);
   writer.block(transcript.challenge);
   return secrets.hmac(key, writer.view());

@@ -5,7 +5,7 @@ import type { Membership } from '../membership/api.ts';
 import type { Setup, SetupRefusal } from './machine/setup.ts';
 import { ForeignSetup } from './foreign-setup.ts';
 import { HelloAcceptor, type AuthenticatedHello } from './hello-acceptor.ts';
-import { type HelloDeps, isCertifiedAs } from './hello-dialer.ts';
+import { type HelloConnection, type HelloDeps, isCertifiedAs } from './hello-dialer.ts';
 import { guestNamePrefix } from './hello-message.ts';
 import type { LinkErrorLog } from './link-error-log.ts';
 import { type LinkHub, refuse } from './link-hub.ts';
@@ -90,7 +90,7 @@ export class LinkAcceptor {
     const { remote } = connection;
     const drop = (why: UnauthenticatedDropReason): void => {
       hub.metrics.count(why === 'late' ? 'hello-timeout' : 'refused-full');
-      link.close('silent');
+      current.link.close('silent');
     };
     // At the limit, `makeSpace` may drop another unauthenticated connection in favour of this one.
     const hasCapacity = !this.#owner.isLeaving() && (!this.#isFull() || this.#unauthenticatedLimit.makeSpace(remote));
@@ -101,13 +101,23 @@ export class LinkAcceptor {
       return;
     }
     hub.metrics.count('accepted');
-    const link = hub.create(this.#detectWebSocket?.(connection) ?? connection, false);
-    link.unauthenticatedEntry = unauthenticated;
-    const helloDeps = { ...hello, guesses, errorLog, remote };
-    this.#pendingHellos.set(
-      link,
-      new HelloAcceptor(helloDeps, (authenticated) => this.#onAuthenticated(link, authenticated)),
-    );
+    const current = {
+      link: hub.create(this.#detectWebSocket?.(connection) ?? connection, false),
+      encrypt: (encrypt, psk) => {
+        // The successor takes over the entry, so the end of the plain link must not release it.
+        current.link.unauthenticatedEntry = undefined;
+        current.link = hub.encrypt(current.link, encrypt, psk);
+        unauthenticated.restartTimeout(this.#options.helloTimeoutMs);
+        awaitHello();
+      },
+    } satisfies HelloConnection;
+    const helloDeps = { ...hello, guesses, errorLog, remote, connection: current };
+    const acceptor = new HelloAcceptor(helloDeps, (proved) => this.#onAuthenticated(current.link, proved));
+    const awaitHello = (): void => {
+      current.link.unauthenticatedEntry = unauthenticated;
+      this.#pendingHellos.set(current.link, acceptor);
+    };
+    awaitHello();
   }
 
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {

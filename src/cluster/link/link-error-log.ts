@@ -48,6 +48,7 @@ const messages = {
     'there is no link to a node, because too many wrong keys have come to it from this address: give all nodes and commands the same key',
   'old-dialer': `a node, edge or command was refused, because it is older than 0.4.0: ${upgradeAdvice}`,
   'old-member': `there is no link to a member, because it is older than 0.4.0: ${upgradeAdvice}`,
+  'plain-peer': 'a node, edge or command was refused, because it cannot encrypt its link: upgrade it to 0.5.0',
   'wrong-version':
     'there is no link to a node, because its version is too old or too new for this one: update the older node',
   unreachable:

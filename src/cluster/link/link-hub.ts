@@ -6,7 +6,7 @@ import type { NodeId } from '../../base/ids.ts';
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { textToBytes } from '../../base/text.ts';
-import type { Connection } from '../../io/transport/connections.ts';
+import type { Connection, EncryptConnection } from '../../io/transport/connections.ts';
 import {
   type IncomingStream,
   type LinkEndReason,
@@ -98,11 +98,29 @@ export class LinkHub implements LinkOwner {
    * media types.
    */
   create(connection: Connection, isDialer: boolean, mimes?: SetupMimes): RsocketLink {
+    const isEncrypted = connection.certificate !== undefined;
+    return this.#start({ id: this.#nextId++, isDialer, connection, isEncrypted }, mimes);
+  }
+
+  /**
+   * Ends a link in its handshake, and returns its successor, which has the same id and runs over TLS. A new engine
+   * ensures that no byte from before the encryption can become part of a later frame.
+   */
+  encrypt(plain: RsocketLink, encrypt: EncryptConnection, psk: Uint8Array): RsocketLink {
+    const { id, isDialer } = plain;
+    const connection = encrypt(plain.releaseConnection(), psk, isDialer);
+    return this.#start({ id, isDialer, connection, isEncrypted: true });
+  }
+
+  /** The id of the next connection. Earlier ones have smaller ids. */
+  get nextId(): number {
+    return this.#nextId;
+  }
+
+  #start(own: Pick<RsocketLink, 'id' | 'isDialer' | 'connection' | 'isEncrypted'>, mimes?: SetupMimes): RsocketLink {
     const { clock } = this.#deps;
     const link = new RsocketLink({
-      id: this.#nextId++,
-      isDialer,
-      connection,
+      ...own,
       owner: this,
       clock,
       pool: this.#pool,

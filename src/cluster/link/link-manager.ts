@@ -99,8 +99,8 @@ export class LinkManager implements Links {
   readonly #closedByFin = new Map<string, LinkPeer>();
   readonly #exitListeners = new Listeners<LinkPeer>();
   #unlisten: Unlisten | undefined;
-  /** Connections from before the last change of this node's epoch. Their handshake may have announced the old one. */
-  readonly #connectionsOfOldEpoch = new WeakSet<RsocketLink>();
+  /** Connections with a smaller id are from before the last change of this node's epoch, and may have announced the old one. */
+  #firstIdOfEpoch = 0;
   #epoch: number;
   /** True while there are more members than `linksMax`, so that the warning is logged once. */
   #isAboveLinksMax = false;
@@ -121,7 +121,8 @@ export class LinkManager implements Links {
     this.#deps = deps;
     this.#options = options;
     this.#hub = new LinkHub({ ...deps, self: deps.self }, options, this.#createHubEvents());
-    this.#hello = { self: this.self, secrets: deps.secrets, options, epochs: this.#createEpochMemory() };
+    const { encrypt } = deps.connections;
+    this.#hello = { self: this.self, secrets: deps.secrets, encrypt, options, epochs: this.#createEpochMemory() };
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello: this.#hello };
     this.watch = new LinkWatch({
       dial: this.#dialDeps,
@@ -279,7 +280,7 @@ export class LinkManager implements Links {
   #onOwnEpoch(epoch: number): void {
     if (epoch === this.#epoch) return;
     this.#epoch = epoch;
-    for (const link of this.#hub.connections) this.#connectionsOfOldEpoch.add(link);
+    this.#firstIdOfEpoch = this.#hub.nextId;
     for (const link of this.#hub.links()) if (link.peer.role === 'peer') link.close('replaced');
   }
 
@@ -410,7 +411,7 @@ export class LinkManager implements Links {
       link.close('left');
       return;
     }
-    if (peer.role === 'peer' && this.#connectionsOfOldEpoch.has(link)) {
+    if (peer.role === 'peer' && link.id < this.#firstIdOfEpoch) {
       link.close('replaced');
       return;
     }
@@ -485,6 +486,7 @@ const refusalErrors: Readonly<Partial<Record<HelloRefusal, LinkErrorKind>>> = {
   'held-back': 'held-back',
   incompatible: 'wrong-version',
   'too-old': 'old-member',
+  plain: 'plain-peer',
 };
 
 /** How long dials to a live member may fail before that is reported. */

@@ -7,6 +7,7 @@ import { ClusterError } from '../../base/errors.ts';
 import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import type { PeerCertificate } from '../../io/transport/connections.ts';
+import type { LinkPeer } from './api.ts';
 import { type EngineOptions, resolveEngineOptions } from './machine/rsocket-options.ts';
 
 /** Options of the links of a node or guest. */
@@ -59,6 +60,11 @@ export interface LinkOptions {
    * The cluster keys, newest first. This node authenticates with the first and accepts any. @defaultValue []: no key
    */
   readonly keys: readonly Uint8Array[];
+  /**
+   * Decides on a peer that has a key, but cannot encrypt its link with it. @defaultValue accepts all, as a guest does
+   * when it dials
+   */
+  readonly allowsPlain: (peer: LinkPeer) => boolean;
   /**
    * Finishes the handshake with a node from before 0.4.0, for a dial that only verifies its address. @defaultValue false
    */
@@ -171,6 +177,7 @@ const linkDefaults: Omit<LinkOptions, 'engine'> = {
   replacedDrainMs: 10_000,
   exchangesMax: 64,
   keys: [],
+  allowsPlain: () => true,
   dialsOldMembers: false,
   accountKey: undefined,
   accountPayloadMaxBytes: undefined,

@@ -1,7 +1,7 @@
 /**
  * A relay forwards the bytes of a connection between two members that cannot reach each other. The first member opens a
  * channel of the kind `relay` with the name of the second. The relay connects to that member without TLS and copies
- * bytes in both directions. TLS and the handshake run end to end, so the relay can neither read a link with TLS nor
+ * bytes in both directions. TLS and the handshake run end to end, so the relay can neither read an encrypted link nor
  * impersonate one of its sides.
  */
 import { emptyBytes } from '../../base/bytes.ts';

@@ -38,6 +38,8 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly id: number;
   readonly isDialer: boolean;
   readonly connection: InnerConnection;
+  /** True if the connection uses TLS, with certificates or with the key of the handshake. */
+  readonly isEncrypted: boolean;
   readonly engine: LinkEngine;
   /** The entry of an accepted connection in the limit of unauthenticated clients, until its handshake ends. */
   unauthenticatedEntry: UnauthenticatedConnection | undefined;
@@ -81,6 +83,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.id = deps.id;
     this.isDialer = deps.isDialer;
     this.connection = deps.connection;
+    this.isEncrypted = deps.isEncrypted;
     this.#owner = deps.owner;
     this.#clock = deps.clock;
     this.#options = deps.options;
@@ -214,6 +217,13 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#drainReason = reason;
     this.engine.refuseRequests();
     this.#closeIfDrained();
+  }
+
+  /** Sends what is waiting, and ends the link without closing its connection. Further received frames are discarded. */
+  releaseConnection(): InnerConnection {
+    this.engine.flush(this.#clock.now());
+    this.#finish('replaced', false);
+    return this.connection;
   }
 
   /** Closes the link. If `why` is given, the peer gets it in the ERROR frame instead of `reason`. */
@@ -390,10 +400,10 @@ export class RsocketLink implements Link, RsocketEffects {
     }
     // With a peer that is not a scalebus program, RSocket requires the side that dialed to send KEEPALIVE regularly.
     // Between scalebus programs, one is needed only if nothing has arrived lately, because the other side responds to
-    // it.
+    // it. During the handshake, the other side may already expect TLS.
     const needsKeepAlive =
       this.#peer.role === 'stock' ? this.isDialer : now - lastReceivedAt > this.#options.keepAliveMs / 2;
-    if (needsKeepAlive) this.engine.keepAlive();
+    if (needsKeepAlive && this.#state !== 'hello') this.engine.keepAlive();
     this.#owner.onTick(this);
     this.#tickLater();
   }
@@ -430,6 +440,7 @@ export interface LinkDeps {
   readonly id: number;
   readonly isDialer: boolean;
   readonly connection: InnerConnection;
+  readonly isEncrypted: boolean;
   readonly owner: LinkOwner;
   readonly clock: Clock;
   readonly pool: SlabPool;

@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream';
 import type { Address } from '../../base/address.ts';
 
 /**
@@ -20,7 +21,17 @@ export interface Connections {
    * second.
    */
   readonly tls?: TlsSteps | undefined;
+  /** @internal Undefined if the connections already use TLS, or never leave the process. */
+  readonly encrypt?: EncryptConnection | undefined;
 }
+
+/**
+ * Continues an open connection with TLS under a pre-shared key. The result replaces `plain`, which MUST NOT be used any
+ * more. It closes as `failed` or `reset` unless the other side has the same key.
+ *
+ * @internal
+ */
+export type EncryptConnection = (plain: InnerConnection, psk: Uint8Array, isClient: boolean) => InnerConnection;
 
 /** The steps of a dial with TLS. */
 export interface TlsSteps {
@@ -100,6 +111,15 @@ export interface InnerConnection extends Connection {
   readonly sharesProcessor?: boolean;
   /** Lifts the connection's own limits for an unauthenticated peer. */
   onAuthenticated?(): void;
+  /** @internal Hands the socket to a new owner, and discards what it has received. The connection reports nothing more. */
+  releaseSocket?(): ReleasedSocket | undefined;
+}
+
+/** @internal */
+export interface ReleasedSocket {
+  readonly socket: Duplex;
+  /** Closes the socket with a reset, if this kind of socket has one. */
+  readonly reset: () => void;
 }
 
 /** The certificate of the other side of a TLS connection. */

@@ -166,11 +166,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       countBytes: () => socket.bytesRead - handshakeBytes,
       sendBufferLimit: this.#options.unread,
       reset: () => abort(stream, this.#options.clock),
-    });
-    stream.on('data', (chunk: Buffer) => {
-      // `onSocketBytes` returns false when the connection cannot process more for now. It resumes the stream later.
-      if (!connection.onSocketBytes(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))) stream.pause();
-    });
+    }).readByEvents();
     stream.resume();
     return connection;
   }

@@ -1,7 +1,13 @@
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
-import type { ConnectionEnd, ConnectionHandlers, InnerConnection, PeerCertificate } from './connections.ts';
+import type {
+  ConnectionEnd,
+  ConnectionHandlers,
+  InnerConnection,
+  PeerCertificate,
+  ReleasedSocket,
+} from './connections.ts';
 import type { AwakeLoop } from './awake-loop.ts';
 import { ByteQueue } from './byte-queue.ts';
 import type { ReadTimeSlice } from './read-time-slice.ts';
@@ -190,6 +196,21 @@ export class SocketConnection implements InnerConnection {
     this.#readTimeSlice = this.#readTimeSlice.reserved;
   }
 
+  releaseSocket(): ReleasedSocket {
+    this.#state = 'reported';
+    this.#handlers = undefined;
+    this.#received.clear();
+    return { socket: this.#socket, reset: this.#reset };
+  }
+
+  /** Reads the socket through its `data` events. */
+  readByEvents(): this {
+    this.#socket.on('data', (chunk: Buffer) => {
+      if (!this.onSocketBytes(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))) this.#socket.pause();
+    });
+    return this;
+  }
+
   end(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
@@ -238,6 +259,8 @@ export class SocketConnection implements InnerConnection {
       const canDeliver = this.#readTimeSlice.mayRead();
       if (canDeliver) this.#handlers.onBytes(bytes);
       else this.#received.push(bytes.slice());
+      // The handler has released the socket, whose new owner must be able to read it.
+      if (this.#state === 'reported') return true;
       // There is time left, so keep reading. If the handler has called `readLater`, `#delayReading` returns false
       // instead, and resumes after a millisecond.
       if (canDeliver && this.#readTimeSlice.mayReadMore()) return !this.#shouldDelayNextRead || this.#delayReading();

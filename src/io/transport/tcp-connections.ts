@@ -4,7 +4,16 @@ import type { Clock } from '../../base/clock.ts';
 import { WarningLog } from '../../base/warning-log.ts';
 import { type Logger, silentLogger } from '../../base/logger.ts';
 import { batchAccepts } from './accept-batches.ts';
-import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.ts';
+import { connectionToDuplex } from './connection-duplex.ts';
+import type {
+  Connection,
+  Connections,
+  ConnectionServer,
+  DialOptions,
+  EncryptConnection,
+  ReleasedSocket,
+} from './connections.ts';
+import { startPskTls } from './psk-tls.ts';
 import type { Counter, Metrics } from '../metrics/api.ts';
 import { noMetrics } from '../metrics/no-metrics.ts';
 import type { AwakeLoop } from './awake-loop.ts';
@@ -124,6 +133,22 @@ export class TcpConnections implements Connections {
     });
   }
 
+  /** @internal */
+  readonly encrypt: EncryptConnection = (plain, psk, isClient) => {
+    const { socket, reset } = plain.releaseSocket?.() ?? tunnelToSocket(plain);
+    return new SocketConnection({
+      socket: startPskTls(socket, psk, isClient),
+      clock: this.#clock,
+      lingerMs: this.#lingerMs,
+      readTimeSlice: this.#reading,
+      heldBytesMax: pausedBytesMax,
+      awake: this.#awake,
+      remote: plain.remote,
+      certificate: undefined,
+      reset,
+    }).readByEvents();
+  };
+
   #wrap(socket: Socket, reader: SharedBufferReader, remote: string, unread?: UnreadBytes): SocketConnection {
     const connection = new SocketConnection({
       socket,
@@ -141,6 +166,12 @@ export class TcpConnections implements Connections {
     reader.connection = connection;
     return connection;
   }
+}
+
+/** Presents a connection that has no socket, such as one through a relay, as a stream. */
+function tunnelToSocket(connection: Connection): ReleasedSocket {
+  const socket = connectionToDuplex(connection);
+  return { socket, reset: () => void socket.destroy() };
 }
 
 /** Counts connections that the system could not accept. */

@@ -224,7 +224,7 @@ export class TlsConnections implements Connections {
   }
 
   #wrap(socket: TLSSocket, remote: string, reset: () => void): SocketConnection {
-    const connection = new SocketConnection({
+    return new SocketConnection({
       socket,
       clock: this.#options.clock,
       lingerMs: this.#options.lingerMs ?? lingerDefaultMs,
@@ -234,12 +234,7 @@ export class TlsConnections implements Connections {
       remote,
       certificate: toCertificate(socket),
       reset,
-    });
-    socket.on('data', (chunk: Buffer) => {
-      const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
-      if (!connection.onSocketBytes(bytes)) socket.pause();
-    });
-    return connection;
+    }).readByEvents();
   }
 }
 

@@ -3,7 +3,14 @@ import { errorText } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { WarningLog } from '../../base/warning-log.ts';
 import { connectionToDuplex } from './connection-duplex.ts';
-import type { Connection, ConnectionEnd, ConnectionHandlers, InnerConnection, PeerCertificate } from './connections.ts';
+import type {
+  Connection,
+  ConnectionEnd,
+  ConnectionHandlers,
+  InnerConnection,
+  PeerCertificate,
+  ReleasedSocket,
+} from './connections.ts';
 import type { RsocketUpgrade } from './rsocket-websocket.ts';
 
 export interface WebSocketDetectorOptions {
@@ -115,6 +122,10 @@ class DetectingConnection implements InnerConnection {
       return frames.listen(handlers);
     });
     return gate;
+  }
+
+  releaseSocket(): ReleasedSocket | undefined {
+    return this.#socket.releaseSocket?.();
   }
 
   onAuthenticated(): void {

@@ -187,7 +187,7 @@ export const memberFields = fields({
   ),
   /**
    * The secret of the cluster: 32 bytes, or a string of at least 16 characters. All nodes need the same one. It
-   * encrypts gossip and proves that a node belongs to the cluster, and it is never sent.
+   * encrypts gossip and links and proves that a node belongs to the cluster, and it is never sent.
    * @defaultValue none: the node listens on loopback only
    */
   key: having(keyField, {
@@ -213,7 +213,7 @@ export const memberFields = fields({
     variable: 'SCALEBUS_INSECURE',
     about: 'listen beyond loopback without a key, and accept every device',
   }),
-  /** Certificates for TLS 1.3 on the links: PEM strings, or paths of files that are reloaded when they change. @defaultValue links without TLS */
+  /** Certificates for TLS 1.3 on the links: PEM strings, or paths of files that are reloaded when they change. @defaultValue none: `key` encrypts the links */
   tls: linkTlsFields,
   /**
    * Authenticates RSocket clients that are not scalebus nodes. It receives the `metadata`, `data`, `dataMime`,

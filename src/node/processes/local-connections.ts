@@ -28,6 +28,10 @@ export class LocalConnections implements Connections {
     return this.#tcp.tls;
   }
 
+  get encrypt(): Connections['encrypt'] {
+    return this.#tcp.encrypt;
+  }
+
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
     const server = await this.#tcp.listen(local, accept);
     const ownAddress = this.#advertised ?? server.local;

@@ -55,6 +55,18 @@ export class TappedConnections implements Connections {
     return this.#inner.tls;
   }
 
+  get encrypt(): Connections['encrypt'] {
+    const { encrypt } = this.#inner;
+    return (
+      encrypt &&
+      ((plain, psk, isClient) => {
+        const connection = encrypt(plain, psk, isClient);
+        if (isClient) this.dialed.push(connection);
+        return connection;
+      })
+    );
+  }
+
   listen: Connections['listen'] = (local, accept) =>
     this.#inner.listen(local, (connection) => accept(this.#tap(connection)));
 

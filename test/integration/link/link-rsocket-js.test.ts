@@ -8,6 +8,7 @@ import { introduce } from '../../cluster/link/link-world.ts';
 import { startNode } from './link-node.ts';
 import { realWaiter } from './link-waiter.ts';
 
+const encrypted = 'rsocket-js calling rsocket-js, encrypted with a key';
 const noFragments = 'it sends nothing in fragments';
 
 /** What 0.0.27 cannot do as a server. */
@@ -30,10 +31,12 @@ describe('links with the engine rsocket-js 0.0.27', () => {
     ['rsocket-js calling ours', () => [js, createOwnEngine], cannotAsk],
     ['ours calling rsocket-js', () => [createOwnEngine, js], cannotServe],
     ['rsocket-js calling rsocket-js', () => [js, js], { ...cannotAsk, ...cannotServe }],
+    [encrypted, () => [js, js], { ...cannotAsk, ...cannotServe }],
   ] as const;
   for (const [name, engines, cannot] of pairs) {
     checkLinks({ describe, it }, name, async () => {
-      const options = { engine: { streamsMax: 20 }, redialMinMs: 10, dialYieldMs: 50 };
+      const keys = name === encrypted ? [new Uint8Array(32).fill(7)] : [];
+      const options = { keys, engine: { streamsMax: 20 }, redialMinMs: 10, dialYieldMs: 50 };
       const [leftEngine = createOwnEngine, rightEngine = createOwnEngine] = engines();
       const left = await startNode('left', { options, createEngine: leftEngine });
       const right = await startNode('right', { options, createEngine: rightEngine });

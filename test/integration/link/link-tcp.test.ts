@@ -33,6 +33,8 @@ describe('links over TCP', () => {
 
   checkLinks({ describe, it }, 'our engine over TLS with certificates on both sides', () => pair(withTls));
 
+  checkLinks({ describe, it }, 'our engine over TCP, encrypted with a key', () => pair(withKey));
+
   it('refuses a node whose certificate names another node', async () => {
     const waiter = realWaiter();
     const left = await startNode('node-a', { ...withTls('left'), options: strict });
@@ -47,37 +49,43 @@ describe('links over TCP', () => {
     for (const node of [left, right, liar]) await node.stop();
   });
 
-  it('runs TLS between the two ends of a relayed link', async () => {
-    const waiter = realWaiter();
-    const options = { watchMs: 50, dialYieldMs: 10 };
-    const left = await startNode('node-a', { ...withTls('left'), options });
-    const right = await startNode('node-b', { ...withTls('right'), options });
-    const relay = await startNode('relay', { ...withTls('left'), options });
-    for (const { node } of [left, right]) {
-      node.connections.isCut = true;
-      introduce(node, relay.node);
-    }
-    introduce(left.node, right.node);
-    right.node.links.serve('rpc', ({ stream, payload }) => {
-      stream.nextAndComplete(new Uint8Array(0), payload.data().slice());
-      return ignoringSink;
-    });
-    const data = patternedBytes(3_000_000);
-    let sink = new RecordingSink();
-    let link: Link | undefined;
-    // On a busy machine, such short looks may replace the link once more.
-    await waiter.until(() => {
-      const present = left.node.links.findLink('node-b');
-      if (present !== undefined && present !== link) {
-        [link, sink] = [present, new RecordingSink()];
-        link.open(createRequest({ interaction: 'response', data }), sink);
+  for (const [means, choose] of [
+    ['certificates', withTls],
+    ['a key', withKey],
+  ] as const) {
+    it(`runs TLS with ${means} between the two ends of a relayed link`, async () => {
+      const waiter = realWaiter();
+      const options = { ...choose('left').options, watchMs: 50, dialYieldMs: 10 };
+      const left = await startNode('node-a', { ...choose('left'), options });
+      const right = await startNode('node-b', { ...choose('right'), options });
+      const relay = await startNode('relay', { ...choose('left'), options });
+      for (const { node } of [left, right]) {
+        node.connections.isCut = true;
+        introduce(node, relay.node);
       }
-      return sink.itemCount === 1;
+      introduce(left.node, right.node);
+      right.node.links.serve('rpc', ({ stream, payload }) => {
+        stream.nextAndComplete(new Uint8Array(0), payload.data().slice());
+        return ignoringSink;
+      });
+      const data = patternedBytes(3_000_000);
+      let sink = new RecordingSink();
+      let link: Link | undefined;
+      // On a busy machine, such short looks may replace the link once more.
+      await waiter.until(() => {
+        const present = left.node.links.findLink('node-b');
+        if (present !== undefined && present !== link) {
+          [link, sink] = [present, new RecordingSink()];
+          link.open(createRequest({ interaction: 'response', data }), sink);
+        }
+        return sink.itemCount === 1;
+      });
+      assert.equal(Buffer.compare(sink.lastData, data), 0);
+      assert.ok(link instanceof RsocketLink && link.isEncrypted);
+      assert.equal(link.connection.certificate?.names.includes('node-b'), choose === withTls ? true : undefined);
+      for (const node of [left, right, relay]) await node.stop();
     });
-    assert.equal(Buffer.compare(sink.lastData, data), 0);
-    assert.ok(link instanceof RsocketLink && link.connection.certificate?.names.includes('node-b') === true);
-    for (const node of [left, right, relay]) await node.stop();
-  });
+  }
 
   it('survives a reset before SETUP, one byte, and a client that speaks HTTP', async () => {
     const waiter = realWaiter();
@@ -158,7 +166,7 @@ const strict: GivenLinkOptions = {
 };
 
 async function pair(choose: (name: string) => NodeChoice): Promise<LinksFixture> {
-  const options = { engine: { streamsMax: 20 }, redialMinMs: 10, dialYieldMs: 50 };
+  const options = { ...choose('left').options, engine: { streamsMax: 20 }, redialMinMs: 10, dialYieldMs: 50 };
   const left = await startNode('left', { ...choose('left'), options });
   const right = await startNode('right', { ...choose('right'), options });
   introduce(left.node, right.node);
@@ -176,6 +184,10 @@ async function pair(choose: (name: string) => NodeChoice): Promise<LinksFixture>
       await right.stop();
     },
   };
+}
+
+function withKey(_name: string): NodeChoice {
+  return { options: { keys: [new Uint8Array(32).fill(7)] } };
 }
 
 function withTls(name: string): NodeChoice {

@@ -121,6 +121,10 @@ export class EdgeDirectory {
       onRound: () => this.#checkAll(),
     });
     this.#map.load();
+    host.clusterParts.plainLinks.findEdgeRelease = (edge) => {
+      const record = this.#records.get(edge);
+      return record?.state === 'removed' ? undefined : record?.release;
+    };
     rpc.register(
       edgesContract,
       {
