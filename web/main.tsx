@@ -1,6 +1,7 @@
 import { render, type VNode } from 'preact';
 import { address } from './data/addresses.ts';
-import { logOut, post, refresh, useApi } from './data/api.ts';
+import { logInByToken, logOut, post, refresh, useApi } from './data/api.ts';
+import { takeTokenFromUrl } from './data/link-login.ts';
 import { Brand, Shell } from './shell.tsx';
 import { Notice } from './ui/basics.tsx';
 import { changePassword, PasswordFields } from './ui/change-password.tsx';
@@ -50,6 +51,51 @@ function FirstPassword(): VNode {
 }
 
 function Login(): VNode {
+  const { data: hasLink, error } = useApi(address('link'), 4000);
+  if (hasLink !== undefined) return hasLink ? <LinkLogin /> : <PasswordLogin />;
+  return (
+    <main class="login">
+      <Notice text={error} />
+    </main>
+  );
+}
+
+async function logInByLink(linkOrToken: string): Promise<void> {
+  if (!(await logInByToken(linkOrToken.replace(/^.*token=/, '').trim()))) {
+    throw new Error(
+      'This is not the token of this console. A node without a data directory makes a new one at each start.',
+    );
+  }
+  refresh();
+}
+
+/** What a visitor without the link sees at a console without accounts. */
+function LinkLogin(): VNode {
+  const { isBusy, error, start } = useWork();
+  return (
+    <main class="login">
+      <form class="card stack" onSubmit={onSubmit(({ token = '' }) => start(() => logInByLink(token)))}>
+        <Brand />
+        <h1>Log in with the link</h1>
+        <p>This console has no accounts yet. Open the link that its node printed when it started, or paste it here.</p>
+        <p class="muted">
+          The token of the link is also in the file <code>console-token</code> of the data directory. A program reads
+          the link as <code>loginUrl</code> of its console.
+        </p>
+        <label class="field">
+          Link or token
+          <input name="token" type="password" autocomplete="off" required autofocus />
+        </label>
+        <Notice text={error} />
+        <button class="primary" aria-disabled={isBusy}>
+          Log in
+        </button>
+      </form>
+    </main>
+  );
+}
+
+function PasswordLogin(): VNode {
   const { isBusy, error, start } = useWork();
   const { data: hasProvider } = useApi(address('oidc'), 60_000);
   return (
@@ -81,4 +127,7 @@ function Login(): VNode {
 }
 
 restoreTheme();
+takeTokenFromUrl();
+// A link that is pasted into an open tab changes only the fragment.
+addEventListener('hashchange', () => (takeTokenFromUrl() ? refresh() : undefined));
 render(<App />, document.body);

@@ -172,7 +172,7 @@ function Navigation({
         <div class="row">
           <button onClick={switchTheme}>Light / dark</button>
           {session.isAccount && <ChangePassword />}
-          {session.needsLogin && <button onClick={() => start(() => logOut())}>Log out</button>}
+          <button onClick={() => start(() => logOut())}>Log out</button>
         </div>
         <Notice text={error} />
       </div>

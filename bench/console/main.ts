@@ -175,8 +175,9 @@ async function measure(path: string, expected: string): Promise<Sample> {
 
 /** The pieces are joined after the measurement, because that is work of the client. */
 async function ask(path: string): Promise<Buffer[]> {
+  const headers = { authorization: `Bearer ${httpConsole.token}` };
   const response = await new Promise<IncomingMessage>(
-    (resolve, reject) => void get(httpConsole.url + path, resolve).on('error', reject),
+    (resolve, reject) => void get(httpConsole.url + path, { headers }, resolve).on('error', reject),
   );
   return response.toArray();
 }

@@ -25,7 +25,7 @@ export async function startSite(plan: SitePlan): Promise<Site> {
   await node.start();
   const stopping = new AbortController();
   if (plan.hasProgram) startProgram(node, plan.seeds.length > 0, stopping.signal);
-  const httpConsole = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
+  const httpConsole = createConsole(node, { listen: '127.0.0.1:0' });
   await httpConsole.start();
   const addresses: Record<string, unknown> = { address: node.address, console: httpConsole.url };
   for (const scheme of ['http', 'coap', 'tcp', 'udp', 'ws']) {

@@ -68,7 +68,7 @@ export function startChildren(listener: ChildListener): Children {
     }
     listener.onNote(`${message.name} is up (process ${child.pid ?? 0})`);
     consoleUrl = message.console ?? consoleUrl;
-    if (message.console !== undefined) listener.onNote(`the console is at ${message.console}`);
+    if (message.console !== undefined) listener.onNote(`console at ${message.console}`);
     if (message.urls === undefined) return;
     urls = message.urls;
     listener.onListening(urls);

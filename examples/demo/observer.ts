@@ -57,7 +57,7 @@ async function openConsole(listen: string): Promise<string> {
   const opened = createConsole(node, { listen });
   try {
     await opened.start();
-    return opened.url;
+    return opened.loginUrl;
   } catch (error) {
     if (error instanceof ClusterError && error.code === 'address-in-use') return openConsole('127.0.0.1:0');
     throw error;

@@ -30,7 +30,7 @@ export function viewLines(shown: Shown): string[] {
   const devices = fleet === undefined ? 'no devices yet' : `${fleet.connected} devices`;
   return [
     pc.bold('scalebus: three node processes, twenty devices on three transports, one bus'),
-    `  open the console: ${pc.cyan(shown.consoleUrl ?? 'it is starting')}`,
+    `  console: ${pc.cyan(shown.consoleUrl ?? 'it is starting')}`,
     '',
     pc.dim(row('node', 'process', 'address', 'state', 'events')),
     ...nodeNames.map((name) => nodeLine(name, view, shown.processes.get(name))),

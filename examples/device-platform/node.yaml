@@ -11,9 +11,8 @@ dataKeyFile: secrets/data-key
 # An event fails if the expressions of a rule would hold up the node.
 resources: { expressionStepsMax: 2000000 }
 
-# The console. It always needs a login.
+# The console.
 http: 127.0.0.1:7780
-httpAccounts: true
 
 mqtt: 127.0.0.1:1883
 mqttBroker:

@@ -61,11 +61,12 @@ export const commandFields = fields({
     variable: 'SCALEBUS_HTTP',
     about: 'serve the console, HTTP API, health probes and metrics on this address',
   }),
-  /** Always requires a console login, even before any account has console permissions. */
+  /** Has no effect, because a console always requires a login. */
   httpAccounts: boolean({
     flag: '--http-accounts',
     variable: 'SCALEBUS_HTTP_ACCOUNTS',
-    about: 'always require a console login, even before any account has console permissions',
+    about: 'has no effect, because a console always requires a login',
+    isOld: true,
   }),
   /** Origins whose pages may use `scalebus/browser`. */
   httpOrigins: list(originField, {

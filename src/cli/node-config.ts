@@ -228,14 +228,7 @@ function findRegistry(fileRegistry: unknown, { voters, acceptDamage }: Resolved<
 }
 
 function toConsoleOptions(commandOptions: Resolved<typeof commandFields>): ConsoleOptions | undefined {
-  const {
-    http,
-    httpUsers,
-    httpAccounts: accounts,
-    httpOrigins: origins,
-    httpCert: cert,
-    httpKey: key,
-  } = commandOptions;
+  const { http, httpUsers, httpOrigins: origins, httpCert: cert, httpKey: key } = commandOptions;
   if ((cert === undefined) !== (key === undefined)) {
     throw new ClusterError('invalid-options', 'HTTPS needs both --http-cert and --http-key');
   }
@@ -245,7 +238,6 @@ function toConsoleOptions(commandOptions: Resolved<typeof commandFields>): Conso
   const flatOptions = withoutUndefined({
     listen: http,
     users,
-    accounts,
     origins,
     corsOrigins: commandOptions.httpCorsOrigins,
     trustedProxies: commandOptions.httpTrustedProxies,

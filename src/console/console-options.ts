@@ -2,7 +2,6 @@ import { readField } from '../base/errors.ts';
 import type { Given, Resolved } from '../config/field.ts';
 import { boolean, callback, code, count, duration, either, fields, list, map, secret, text } from '../config/kinds.ts';
 import { serverTls } from '../io/tls/tls-fields.ts';
-import { consolePermissions, type FixedAccess } from '../cluster/access/api.ts';
 import type { ConsoleAccount, ConsoleLogin } from '../node/logins/logins.ts';
 import type { ConsoleAuthenticate } from './access/request-guard.ts';
 import { oidcFields } from './access/oidc-options.ts';
@@ -41,11 +40,7 @@ export const originField = text({
 export const consoleFields = fields({
   /** `host:port` to listen on. Port 0 picks any free port. @defaultValue 127.0.0.1:7780 */
   listen: text({ expected: "host:port, such as '127.0.0.1:7780'" }),
-  /**
-   * Whether cluster accounts can log in. `true` also makes a login mandatory.
-   * @defaultValue accounts can log in; a login is needed once an account has the permission `view`, `manage`, `append`,
-   * `start`, `work`, `consume`, `provide` or `join`
-   */
+  /** Whether cluster accounts can log in. @defaultValue true */
   accounts: boolean(),
   /**
    * User names and passwords that are valid only for this console. A user given as a plain password has full access. A
@@ -83,18 +78,3 @@ export interface ConsoleOptions extends Given<typeof consoleFields> {}
 
 /** The options of a console after validation. */
 export type ConsoleSettings = Resolved<typeof consoleFields>;
-
-/** True if the options, or the permissions of any of the named accounts, require a login. */
-export function hasLogin(
-  options: ConsoleOptions,
-  access: FixedAccess,
-  names: Iterable<string> = access.accounts,
-): boolean {
-  if ((options.users ?? options.login ?? options.authenticate ?? options.oidc) !== undefined) return true;
-  return (
-    options.accounts ??
-    [...names]
-      .map((name) => access.rightsOf(name))
-      .some((permissions) => consolePermissions.some((permission) => (permissions[permission] ?? []).length > 0))
-  );
-}

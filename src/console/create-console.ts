@@ -1,21 +1,33 @@
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { type Address, addressToText, findAddress, isLoopbackHost } from '../base/address.ts';
+import { type Address, addressToText, findAddress } from '../base/address.ts';
 import { after } from '../base/clock.ts';
 import { ClusterError } from '../base/errors.ts';
 import type { Unlisten } from '../base/listeners.ts';
+import type { LogFields } from '../base/logger.ts';
 import { bindError } from '../io/transport/transport-errors.ts';
 import type { ClusterNode } from '../node/cluster-node.ts';
-import { consoleFields, type ConsoleOptions, type ConsoleSettings, hasLogin } from './console-options.ts';
+import { consoleFields, type ConsoleOptions, type ConsoleSettings } from './console-options.ts';
 import type { OpenConsole } from './open-console.ts';
 import { read } from '../config/read.ts';
 import { requestDrainsOf } from '../host/node-modules.ts';
+import { hostOf } from '../host/host-of.ts';
+import { toLoginUrl } from '../node/logins/console-token-file.ts';
+import { NodeLogger } from '../node/telemetry/node-logger.ts';
+import { ConsoleToken } from './access/console-token.ts';
 import { checkRunning } from '../host/running-node.ts';
 
 /** The console of one node. */
 export interface NodeConsole {
   /** `http://host:port/`. Throws `not-started` before `start` has resolved. */
   readonly url: string;
+  /** The link that logs in with `token`, or `url` if the console has another login. Throws like `url`. */
+  readonly loginUrl: string;
+  /**
+   * A bearer token with all permissions. It is valid only while the console has no other login: neither an account
+   * with a console permission, nor `users`, `login`, `authenticate` or `oidc`.
+   */
+  readonly token: string;
   /** Handles requests in the program's own server: `app.use('/console', console.handler)`. It needs no `start`. */
   readonly handler: RequestListener;
   /** Accepts the clients of `scalebus/browser` in the program's own server: `server.on('upgrade', console.upgrade)`. */
@@ -31,18 +43,19 @@ const stopGraceMs = 2000;
 
 /**
  * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws
- * `invalid-options`, `insecure-address`, `not-started` or `stopped`.
+ * `invalid-options`, `not-started` or `stopped`.
  */
 export function createConsole(node: ClusterNode, rawOptions: ConsoleOptions = {}): NodeConsole {
   checkRunning(node);
   const options = read(consoleFields, rawOptions, { ownerName: 'createConsole' });
-  return new ConsoleOnNode(node, checkListen(node, options), options);
+  return new ConsoleOnNode(node, readListen(options), options);
 }
 
 class ConsoleOnNode implements NodeConsole {
   readonly #node: ClusterNode;
   readonly #listen: Address;
   readonly #options: ConsoleSettings;
+  readonly #token: ConsoleToken;
   readonly #removeStopHooks: Unlisten;
   #loading: Promise<OpenConsole> | undefined;
   #server: Server | undefined;
@@ -53,6 +66,7 @@ class ConsoleOnNode implements NodeConsole {
     this.#node = node;
     this.#listen = listen;
     this.#options = options;
+    this.#token = new ConsoleToken(hostOf(node), options);
     // A stopping node only finishes the running requests, and ends the live responses. The server closes afterwards, so
     // that probes get responses until the node has stopped.
     const drain = async (limitMs: number): Promise<void> => (await this.#findLoaded())?.app.close(limitMs);
@@ -63,6 +77,7 @@ class ConsoleOnNode implements NodeConsole {
     this.#removeStopHooks = () => {
       requestDrainsOf(node).delete(drain);
       removeStopHook();
+      this.#token.stop();
       nodeStopped.unsubscribe();
     };
   }
@@ -76,13 +91,21 @@ class ConsoleOnNode implements NodeConsole {
     return `${scheme}://${addressToText({ host: bound.address, port: bound.port })}/`;
   }
 
+  get loginUrl(): string {
+    return this.#token.hasEnded ? this.url : toLoginUrl(this.url, this.token);
+  }
+
+  get token(): string {
+    return this.#token.value;
+  }
+
   readonly handler: RequestListener = (request, response) => void this.#handle(request, response);
 
   readonly upgrade: NodeConsole['upgrade'] = (request, socket, head) => {
     // The HTTP server has removed its own error listener, so a connection reset would crash the process.
     socket.on('error', () => socket.destroy());
     if (this.#stopping === undefined) {
-      this.#load()
+      this.#loadForRequest()
         .then(({ sockets }) => sockets.upgrade(request, socket, head))
         .catch((error: unknown) => {
           this.#node.parts.logger.error('the console could not take a WebSocket client', { error });
@@ -102,7 +125,7 @@ class ConsoleOnNode implements NodeConsole {
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const [loaded] = this.#stopping === undefined ? await Promise.allSettled([this.#load()]) : [];
+    const [loaded] = this.#stopping === undefined ? await Promise.allSettled([this.#loadForRequest()]) : [];
     if (loaded?.status === 'fulfilled') return loaded.value.listener.handle(request, response);
     if (loaded !== undefined) {
       this.#node.parts.logger.error('the console could not be loaded', { error: loaded.reason });
@@ -122,6 +145,17 @@ class ConsoleOnNode implements NodeConsole {
       }),
     );
     this.#server = server;
+    this.#showLogin('open this link to log in to the console', { url: this.loginUrl });
+  }
+
+  /**
+   * Prints the token on standard error. It bypasses the node's logger, whose lines can be followed by accounts and may
+   * be shipped elsewhere by the program. Of several processes, which share the token, the first one prints it.
+   */
+  #showLogin(text: string, fields: LogFields): void {
+    const { logger } = this.#node.parts;
+    if (!(logger instanceof NodeLogger) || (process.env['SCALEBUS_PROCESS'] ?? '1') !== '1') return;
+    this.#token.whenValid(() => logger.printer?.info(text, { ...fields, requested: true }));
   }
 
   /** Closes the event streams and WebSockets, which would otherwise never end. */
@@ -152,9 +186,19 @@ class ConsoleOnNode implements NodeConsole {
     cancel();
   }
 
+  /** A request finds the console unloaded only if it is mounted in another server, whose URL it does not know. */
+  #loadForRequest(): Promise<OpenConsole> {
+    if (this.#loading === undefined) {
+      this.#showLogin('to log in, add this to the URL of the console', { fragment: `#token=${this.token}` });
+    }
+    return this.#load();
+  }
+
   /** Loads the console's modules on first use, so that nodes without a console never load them. */
   #load(): Promise<OpenConsole> {
-    this.#loading ??= import('./open-console.ts').then(({ openConsole }) => openConsole(this.#node, this.#options));
+    this.#loading ??= import('./open-console.ts').then(({ openConsole }) =>
+      openConsole(this.#node, this.#options, this.#token),
+    );
     return this.#loading;
   }
 }
@@ -170,15 +214,10 @@ function bind(server: Server, listen: Address): Promise<void> {
   });
 }
 
-function checkListen(node: ClusterNode, options: ConsoleOptions): Address {
-  const { listen: text = '127.0.0.1:7780' } = options;
+function readListen({ listen: text = '127.0.0.1:7780' }: ConsoleOptions): Address {
   const address = findAddress(text);
   if (address === undefined) {
     throw new ClusterError('invalid-options', `option listen is ${JSON.stringify(text)}: give host:port`);
   }
-  if (isLoopbackHost(address.host) || hasLogin(options, node.parts.access)) return address;
-  throw new ClusterError(
-    'insecure-address',
-    `other machines can reach ${text}, and everybody there could use the console: give an account the view permission, or give users, or a loopback address`,
-  );
+  return address;
 }

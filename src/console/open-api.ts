@@ -18,8 +18,7 @@ export function describeRoutes(routes: readonly Route[], services: ServicePaths)
     openapi: '3.1.0',
     info: { title: 'scalebus', version: packageVersion, description: 'The HTTP interface of a node.' },
     servers: [{ url: '..' }],
-    // The empty alternative allows requests without a login.
-    security: [{ token: [] }, { password: [] }, {}],
+    security: [{ token: [] }, { password: [] }],
     paths,
     components: {
       schemas: { ...withNamedVariants({ ...namedSchemas, ...services.schemas }), Error: errorSchema },

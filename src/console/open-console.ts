@@ -5,6 +5,7 @@ import { gzip } from 'node:zlib';
 import { NodeSecrets } from '../io/nodejs/node-secrets.ts';
 import { createLogins } from '../node/logins/node-logins.ts';
 import { setAccountPassword } from '../state/resources/api/account-password.ts';
+import { ConsoleToken } from './access/console-token.ts';
 import { OidcLogin } from './access/oidc-login.ts';
 import { SessionCookies } from './access/session-cookies.ts';
 import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.ts';
@@ -20,7 +21,7 @@ import type { Clock } from '../base/clock.ts';
 import { WarningLog } from '../base/warning-log.ts';
 import { WatchedFiles } from '../io/nodejs/watched-files.ts';
 import type { ClusterNode } from '../node/cluster-node.ts';
-import { type ConsoleSettings, hasLogin } from './console-options.ts';
+import type { ConsoleSettings } from './console-options.ts';
 import { readGroupMetrics } from '../node/processes/group-metrics.ts';
 import { serveConsole } from './console-service.ts';
 import { readPackedPage } from './packed-page.ts';
@@ -59,7 +60,11 @@ let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
  * Creates the parts of a console, the web server of a node, and connects them: `app` decides the responses, `listener`
  * adapts it to HTTP, and `sockets` serves WebSocket clients. `createConsole` loads this file on first use.
  */
-export async function openConsole(node: ClusterNode, options: ConsoleSettings): Promise<OpenConsole> {
+export async function openConsole(
+  node: ClusterNode,
+  options: ConsoleSettings,
+  consoleToken: ConsoleToken = new ConsoleToken(hostOf(node), options),
+): Promise<OpenConsole> {
   const entries = [...operations, ...(await loadOperations())];
   const allOperations = entries.filter((entry) => entry.kind === 'operation');
   const routes = toRoutes(entries);
@@ -68,10 +73,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const audit = auditOf(node);
   // The `devices` permission can select devices by label, so the labels must be known before requests are served.
   await followLabels(node);
-  const logins = openLogins(node, options);
-  // Once true, this stays true: deleting the last account must not open the console to everyone.
-  let needsLogin = hasLogin(options, access);
-  const unlisten = access.listen((account) => void (needsLogin ||= hasLogin(options, access, [account])));
+  const logins = openLogins(node, options, consoleToken);
   const app = new ConsoleApp({
     ...logins,
     operations: allOperations,
@@ -83,7 +85,6 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     audit,
     failedLoginLimit: guessesOf(node),
     usage: usageOf(node),
-    needsLogin: () => needsLogin,
     routes,
     sample,
     fleet,
@@ -123,7 +124,6 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
       return withFileReserve(server, node);
     },
     stop: () => {
-      unlisten();
       logins.tokens.stop();
       logins.cookies.stop();
       files.stop();
@@ -182,9 +182,18 @@ async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): P
 function openLogins(
   node: ClusterNode,
   options: ConsoleSettings,
+  consoleToken: ConsoleToken,
 ): Pick<
   ConsoleParts,
-  'logins' | 'cookies' | 'tokens' | 'oidc' | 'authenticate' | 'recheckMs' | 'corsOrigins' | 'setPassword'
+  | 'logins'
+  | 'cookies'
+  | 'tokens'
+  | 'consoleToken'
+  | 'oidc'
+  | 'authenticate'
+  | 'recheckMs'
+  | 'corsOrigins'
+  | 'setPassword'
 > {
   const { clock, logger, access } = node.parts;
   const { users = {}, login, authenticate, recheckMs = 1000, corsOrigins } = options;
@@ -202,8 +211,9 @@ function openLogins(
     authenticate,
     recheckMs,
     corsOrigins,
-    cookies: new SessionCookies({ node, clock, logger, secrets, logins, sessions, oidc }),
+    cookies: new SessionCookies({ node, clock, logger, secrets, logins, sessions, consoleToken, oidc }),
     tokens,
+    consoleToken,
     setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),
   };
 }

@@ -203,6 +203,13 @@ describe('node configuration', () => {
     assert.match(warnings[1] ?? '', /^SCALEBUS_MQTT replaces .* ignores the listener 127\.0\.0\.1:1884/);
   });
 
+  it('accepts httpAccounts, which asks for what every console does', () => {
+    const config = write('http: 0.0.0.0:7780\nhttpAccounts: true');
+    assert.deepEqual(resolveNodeConfig({ config }, { SCALEBUS_HTTP_ACCOUNTS: 'true' }).http, {
+      listen: '0.0.0.0:7780',
+    });
+  });
+
   it('ignores an empty variable', () => {
     const names = ['NAME', 'LISTEN', 'ADVERTISE', 'SEEDS', 'KEY', 'LABEL', 'INSECURE', 'MQTT', 'RULES', 'CONFIG'];
     const env = Object.fromEntries(names.map((name) => [`SCALEBUS_${name}`, '']));

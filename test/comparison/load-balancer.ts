@@ -9,6 +9,7 @@ import type { ConsoleResponse } from '../../src/console/http-message.ts';
 import { openConsole } from '../../src/console/open-console.ts';
 import type { ClusterNode } from '../../src/node/cluster-node.ts';
 import { sentToText } from '../console/sent-text.ts';
+import { everybody } from '../console/everybody.ts';
 
 /**
  * An HTTP load balancer in front of the consoles of simulated nodes. It sends requests to the ready nodes in turn, and
@@ -28,7 +29,7 @@ export class LoadBalancer extends ConsoleRequests {
 
   /** Opens the console of a node. It stops with the node, like one from `createConsole`. */
   async add(node: ClusterNode): Promise<void> {
-    const opened = await openConsole(node, {});
+    const opened = await openConsole(node, everybody);
     this.#backends.set(node, opened.app);
     node.parts.onStop('console', async () => {
       this.#backends.delete(node);

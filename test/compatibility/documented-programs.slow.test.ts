@@ -17,6 +17,7 @@ import { buildRelease, linkPackages, needRelease, previousRelease, todayFolder }
  * mention that name among the changes since the release, and say what replaces it.
  */
 const exceptions: Readonly<Record<string, string>> = {
+  'docs/guide/console.md:210': 'createConsole',
   'docs/guide/streams.md:187': 'copies',
   'examples/demo/observer.ts': 'storage',
 };

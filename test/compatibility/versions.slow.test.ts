@@ -8,6 +8,7 @@ import { type ClusterNode, packageVersion } from '../../src/index.ts';
 import { eventually } from '../integration/process-fixture.ts';
 import { buildRelease, needRelease, previousRelease } from './previous-release.ts';
 import { loadRelease, loadToday, type Product, quiet } from './product.ts';
+import { everybody } from '../console/everybody.ts';
 
 describe(`the versions in a mixed cluster with ${previousRelease.version}`, function versions() {
   this.timeout(180_000);
@@ -67,7 +68,7 @@ describe(`the versions in a mixed cluster with ${previousRelease.version}`, func
   for (const [at, name] of ['old', 'today'].entries()) {
     it(`cause one warning in doctor through the console of ${name}`, async () => {
       const { createConsole } = name === 'old' ? old : today;
-      const server = createConsole(nodes[at] ?? assert.fail(name), { listen: '127.0.0.1:0' });
+      const server = createConsole(nodes[at] ?? assert.fail(name), { listen: '127.0.0.1:0', ...everybody });
       await server.start();
       process.env['SCALEBUS_NODE'] = server.url;
       try {

@@ -57,13 +57,6 @@ describe('the console on a simulated clock', function simulated() {
     return { cluster, send, sendSlowly, logIn };
   }
 
-  it('serves only this machine and local host names while no login is configured', async () => {
-    const { send } = await start({});
-    assert.equal(statusOf(await send('/api/members')), 200);
-    assert.equal(statusOf(await send('/api/members', { from: '192.0.2.1' })), 403);
-    assert.equal(statusOf(await send('/api/members', { headers: { host: 'other.example' } })), 403);
-  });
-
   it('ends live data after a logout, and a session after an idle hour', async () => {
     const { cluster, send, logIn } = await start({ users: { anna: 'right' } });
     await logIn('anna', 'right');

@@ -12,7 +12,7 @@ import { Simulator } from '../../src/testing/simulator.ts';
 
 const toRequest = (headers: object): ConsoleRequest => ({ headers, from: '127.0.0.1' }) as ConsoleRequest;
 const createGuard = (parts: Partial<GuardParts>): RequestGuard =>
-  new RequestGuard({ needsLogin: () => true, recheckMs: 1000, ...parts } as GuardParts);
+  new RequestGuard({ recheckMs: 1000, ...parts } as GuardParts);
 
 /** Follows a login as a connection does. */
 async function connect(guard: RequestGuard, request: ConsoleRequest): Promise<{ isOpen: boolean }> {
@@ -74,6 +74,7 @@ describe('an open connection of the console', () => {
         sessions,
         logins,
         secrets: new NodeSecrets(),
+        consoleToken: { resume: () => undefined },
         oidc: undefined,
       });
       return { cookies, guard: createGuard({ clock: node.parts.clock, cookies }) };

@@ -5,6 +5,7 @@ import { WebSocket } from 'ws';
 import { noteOpening } from '../../src/host/readiness.ts';
 import { type ClusterNode, type ConsoleOptions, createConsole, createNode, type NodeConsole } from '../../src/index.ts';
 import { eventually } from './process-fixture.ts';
+import { everybody } from '../console/everybody.ts';
 
 describe('the console over HTTP', () => {
   const nodes: ClusterNode[] = [];
@@ -21,7 +22,7 @@ describe('the console over HTTP', () => {
     return node;
   };
 
-  const open = async (node: ClusterNode, options: ConsoleOptions = {}): Promise<NodeConsole> => {
+  const open = async (node: ClusterNode, options: ConsoleOptions = everybody): Promise<NodeConsole> => {
     const started = createConsole(node, { listen: '127.0.0.1:0', ...options });
     await started.start();
     ({ url } = started);
@@ -183,9 +184,8 @@ describe('the console over HTTP', () => {
     }
   });
 
-  it('needs a login where other machines can reach it', async () => {
+  it('reports an address that is in use', async () => {
     const node = await startNode('one');
-    assert.throws(() => createConsole(node, { listen: '0.0.0.0:7780' }), { code: 'insecure-address' });
     const first = await open(node);
     const listen = new URL(first.url).host;
     await assert.rejects(createConsole(node, { listen }).start(), { code: 'address-in-use' });
@@ -193,7 +193,7 @@ describe('the console over HTTP', () => {
 
   it('works inside a server of the program', async () => {
     const node = await startNode('one');
-    const { handler } = createConsole(node);
+    const { handler, token } = createConsole(node);
     const server = createServer((request, response) => {
       request.url = request.url?.replace('/cluster', '') ?? '';
       handler(request, response);
@@ -201,7 +201,9 @@ describe('the console over HTTP', () => {
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
     const bound = server.address();
     assert.ok(typeof bound === 'object' && bound !== null);
-    const response = await fetch(`http://127.0.0.1:${bound.port}/cluster/api/members`);
+    const response = await fetch(`http://127.0.0.1:${bound.port}/cluster/api/members`, {
+      headers: { authorization: `Bearer ${token}` },
+    });
     assert.equal(response.status, 200);
     await response.text();
     server.close();

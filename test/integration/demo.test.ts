@@ -64,11 +64,11 @@ describe('the demo', function demo() {
     await eventually(
       'the console shows nodes, devices, rules and the history',
       async () => {
-        const [, url] = /the console is at (\S+)\n/.exec(program.errors) ?? [];
+        const [, url, token] = /console at (\S+)#token=(\w+)\n/.exec(program.errors) ?? [];
         if (url === undefined) return false;
         const texts = await Promise.all(
           ['overview', 'devices', 'resources', 'readings'].map(async (path) =>
-            (await fetch(`${url}api/${path}`)).text(),
+            (await fetch(`${url}api/${path}`, { headers: { authorization: `Bearer ${token}` } })).text(),
           ),
         );
         return /"gateway".*"online".*rule\/fan-on.*"temperature".*completeUntilMs/s.test(texts.join());

@@ -170,11 +170,16 @@ describe('an output that fails', function suite() {
 
   it('counts and reports the lines that a stopped reader has missed', async () => {
     const http = `127.0.0.1:${await freePort()}`;
-    const output = startUnread(process.execPath, nodeWords('flooding.mjs', ['--http', http]));
+    const output = startUnread(
+      process.execPath,
+      nodeWords('flooding.mjs', ['--http', http, '--http-user', 'anna=sailing']),
+    );
     await assertFloods();
     for (const pipe of [child.stdout, child.stderr]) pipe?.resume();
     await assertSoon('a report of the loss', () => /lines were dropped.* lines=\d+/.test(output.text));
-    const metrics = await (await fetch(`http://${http}/metrics`)).text();
+    const metrics = await (
+      await fetch(`http://${http}/metrics`, { headers: { authorization: `Basic ${btoa('anna:sailing')}` } })
+    ).text();
     assert.match(metrics, /^scalebus_output_dropped_lines_total [1-9]\d+$/m);
   });
 

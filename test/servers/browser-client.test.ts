@@ -41,7 +41,7 @@ describe('scalebus/browser in Chromium', () => {
       await node.start();
       const http = createConsole(node, { listen: '127.0.0.1:0', origins: [origin] });
       await http.start();
-      html = html.replace('http://127.0.0.1:7780', http.url);
+      html = html.replace('http://127.0.0.1:7780', http.url).replace('TOKEN', http.token);
       const page = await browser.newPage();
       const errors: unknown[] = [];
       page.on('pageerror', (error) => errors.push(error));

@@ -151,18 +151,18 @@ describe('the first worker of workers.md', function first() {
     await reader.repeat(info, /done[^]*\b42\b/);
   }
 
-  it('runs a job without a login', async () => {
-    await reader.node(reader.block('node'));
-    await runWorker('');
+  it('runs a job with the token of the console', async () => {
+    await reader.nodeWithToken(reader.block('node'));
+    await runWorker('$(cat data/console-token)');
   });
 
   it('runs a job with the token of a new account', async () => {
     const [add, login] = reader.lines('account', 2);
-    await reader.node(reader.block('node'));
+    const headers = { authorization: `Bearer ${await reader.nodeWithToken(reader.block('node'))}` };
     reader.secrets.push(password, password);
     await reader.type(add);
     const url = await reader.local(`${usualUrl}/api/jobs`);
-    await eventually('the console asks for a login', async () => (await fetch(url)).status === 401);
+    await eventually('the token of the console has ended', async () => (await fetch(url, { headers })).status === 401);
     delete reader.env['SCALEBUS_NODE'];
     reader.secrets.push(password);
     await reader.type(login);

@@ -10,6 +10,7 @@ import { type ClusterNode, createConsole } from '../../src/index.ts';
 import { Client, Consoles } from '../integration/console/console-fixture.ts';
 import { eventually, Program } from '../integration/process-fixture.ts';
 import { skipWithout } from './needs.ts';
+import { everybody } from '../console/everybody.ts';
 
 /** Neither proxy has a limit on the whole response as Envoy has, so the server applies it. Theirs end an idle one. */
 const responseMsMax = 1500;
@@ -82,7 +83,7 @@ for (const [name, proxy] of Object.entries(proxies)) {
       const compression: () => unknown = require('compression');
       const app = express();
       app.use('/', compression());
-      app.use('/cluster', createConsole(consoleNode).handler);
+      app.use('/cluster', createConsole(consoleNode, everybody).handler);
       const server = createServer((request, response) => {
         if (request.url?.endsWith('/take') === true) {
           takeCount += 1;

@@ -22,15 +22,17 @@ type OperationsByPath<Method extends string> = {
     : never;
 };
 
-/** The GET addresses under `api/`, with their types. `session` and `oidc` need no login, and so are not operations. */
+/** The GET addresses under `api/`, with their types. Those listed here need no login, and so are not operations. */
 export type GetEndpoints = OperationsByPath<'GET'> & {
   session: { input: unknown; answer: SessionInfo | null };
   oidc: { input: unknown; answer: boolean };
+  link: { input: unknown; answer: boolean };
 };
 
 /** The POST addresses under `api/`, with their types. */
 export type PostEndpoints = OperationsByPath<'POST'> & {
   login: { input: { name: string; password: string }; answer: null };
+  link: { input: { token: string }; answer: boolean };
   logout: { input: object; answer: null };
 };
 

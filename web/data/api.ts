@@ -5,6 +5,7 @@
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Address, address, type PostEndpoints, fillPath } from './addresses.ts';
+import { findToken, keepToken } from './link-login.ts';
 
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
@@ -17,6 +18,7 @@ let readController = new AbortController();
 /** Ends the session, and reloads the page to discard all data that the user has seen. */
 export async function logOut(): Promise<void> {
   readController.abort();
+  keepToken(undefined);
   await post('logout', {}).catch((error: unknown) => {
     readController = new AbortController();
     refresh();
@@ -40,8 +42,21 @@ async function send(path: string, init: RequestInit): Promise<Response> {
   throw new Error(body.error?.message ?? `The server responds with status ${response.status}.`);
 }
 
-/** Fetches JSON from an address under `api/`. */
+/** Opens a session with the token of the console's link. Keeps the token only if it is valid, and returns whether. */
+export async function logInByToken(token: string): Promise<boolean> {
+  const isValid = await post('link', { token });
+  keepToken(isValid ? token : undefined);
+  return isValid;
+}
+
+/** Fetches JSON from an address under `api/`. A missing session is first opened with the kept token, if there is one. */
 export async function get<T>(path: Address<T>): Promise<T> {
+  const value = await fetchJson(path);
+  const token = value === null && path === String(address('session')) ? findToken() : undefined;
+  return token !== undefined && (await logInByToken(token)) ? fetchJson(path) : value;
+}
+
+async function fetchJson<T>(path: Address<T>): Promise<T> {
   return (await send(path, { signal: AbortSignal.any([readController.signal, AbortSignal.timeout(15_000)]) })).json();
 }
 

@@ -11,7 +11,7 @@ import { ClusterError, readField } from '../../base/errors.ts';
 export interface Login {
   /** URL of the console. It ends with a slash. */
   readonly url: string;
-  /** Undefined for a console that requires no login. */
+  /** Undefined if the user has given only the URL. */
   readonly token: string | undefined;
 }
 

@@ -7,6 +7,7 @@ import type { Terminal } from '../../host/commands/terminal.ts';
 import { connectGuest } from '../../node/guests/connect-guest.ts';
 import { createCommandRuntime } from '../command-work.ts';
 import { checkPorts, type NodePlan, readNodePlan } from './node-plan.ts';
+import { chooseConsoleToken } from '../../node/logins/console-token-file.ts';
 import { checkInChildProcess, NodeProcess } from './node-process.ts';
 
 /** Delay before a node that has exited is restarted. It is long enough to see what the other nodes do without it. */
@@ -87,7 +88,9 @@ export class DevNodes {
 
   async #startNode(plan: NodePlan): Promise<void> {
     if (this.#isStopped) throw new ClusterError('cancelled', 'the command has ended');
-    const node = new NodeProcess(plan, this.#terminal);
+    // A restart keeps the token, so that an open page stays logged in.
+    const consoleToken = this.#nodes.get(plan.file)?.consoleToken ?? chooseConsoleToken(plan.config.node.data);
+    const node = new NodeProcess(plan, this.#terminal, consoleToken);
     this.#nodes.set(plan.file, node);
     await node.ready();
     this.#startingUntilMs = this.#terminal.clock.now() + startGraceMs;

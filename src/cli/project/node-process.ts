@@ -6,6 +6,7 @@ import { ClusterError } from '../../base/errors.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { endsInTime } from '../../base/time/waiting.ts';
 import type { Terminal } from '../../host/commands/terminal.ts';
+import { consoleTokenVariable } from '../../node/logins/console-token-file.ts';
 import { devChildVariable, devStopMaxMs } from './dev-child.ts';
 import type { NodePlan } from './node-plan.ts';
 
@@ -21,6 +22,8 @@ const statusKinds = /^(node|http|mqtt|rules|members|audit|joined|updated|suspect
  */
 export class NodeProcess {
   readonly plan: NodePlan;
+  /** Logs in at the node's console while the project has no accounts. */
+  readonly consoleToken: string;
   /** Resolves with the signal that ended the process, or with its exit code. */
   readonly ended: Promise<string | number>;
   address: string | undefined;
@@ -33,10 +36,12 @@ export class NodeProcess {
   #state: 'starting' | 'ready' | 'stopping' | 'ended' = 'starting';
   #wasStopped = false;
 
-  constructor(plan: NodePlan, terminal: Terminal) {
+  constructor(plan: NodePlan, terminal: Terminal, consoleToken: string) {
     this.plan = plan;
+    this.consoleToken = consoleToken;
     this.#terminal = terminal;
-    this.#child = startCommand(['node', '--config', plan.file, '--json'], terminal);
+    const env = { ...terminal.env, [consoleTokenVariable]: consoleToken };
+    this.#child = startCommand(['node', '--config', plan.file, '--json'], { ...terminal, env });
     this.ended = whenEnded(this.#child, terminal).finally(() => {
       this.#state = 'ended';
     });
@@ -53,6 +58,8 @@ export class NodeProcess {
       void this.ended.then(() => resolve(false));
     });
     readLines(this.#child, 'stderr', (line) => {
+      // The command shows the link itself, because the accounts of the project may be about to end it.
+      if (line.includes(consoleToken)) return;
       // Hide the log during shutdown, when nodes that stop together warn about each other.
       if (!terminal.signal.aborted) terminal.note(`[${plan.name}] ${logToText(line)}`);
     });

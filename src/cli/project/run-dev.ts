@@ -11,6 +11,7 @@ import type { Terminal } from '../../host/commands/terminal.ts';
 import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
 import { configFields, flagFields } from '../config-fields.ts';
 import { toAlarmLine } from './alarm-line.ts';
+import { toLoginUrl } from '../../node/logins/console-token-file.ts';
 import { DevDevices } from './dev-devices.ts';
 import { DevNodes } from './dev-nodes.ts';
 import { applyResources } from './dev-resources.ts';
@@ -218,16 +219,19 @@ class RunningProject {
   }
 
   #usageLines(): readonly string[] {
-    const urls = this.#nodes.all.flatMap(({ consoleUrl }) => consoleUrl ?? []);
     const brokers = this.#nodes.all.flatMap((node) => node.brokers);
     const password = `${layout.secrets}/admin-password`;
+    const hasAdmin = existsSync(password);
+    const urls = this.#nodes.all.flatMap(({ consoleUrl, consoleToken }) =>
+      consoleUrl === undefined || hasAdmin ? (consoleUrl ?? []) : toLoginUrl(consoleUrl, consoleToken),
+    );
     const login = [
       `Log in    as admin, with the password in the file ${password}`,
       `Commands  npx scalebus login ${urls[0]} --user admin < ${password}`,
     ];
     return [
       '',
-      ...(urls.length === 0 ? [] : [`Console   ${urls.join('  ')}`, ...(existsSync(password) ? login : [])]),
+      ...(urls.length === 0 ? [] : [`Console   ${urls.join('  ')}`, ...(hasAdmin ? login : [])]),
       ...(brokers.length === 0 ? [] : [`MQTT      ${brokers.join('  ')}`]),
       '',
       'Saved files are applied. Ctrl-C stops everything.',

@@ -21,8 +21,8 @@ export interface BrowserOptions {
   /** The password of `user`. */
   readonly password?: string;
   /**
-   * A token, which the console's `authenticate` function gets as `authorization: Bearer …`. A function is called for
-   * each connection.
+   * An API token, that of a console without accounts, or one that the console's `authenticate` function gets as
+   * `authorization: Bearer …`. A function is called for each connection.
    */
   readonly token?: string | (() => string | Promise<string>);
   /** Called for each change of the state after `connect` has resolved. */

@@ -8,7 +8,7 @@ import type { AppendOptions, AppendReceipt, ConsumerOptions } from '../../state/
 
 /** Options of `createClient`. */
 export interface ClusterClientOptions {
-  /** An API token. A function is called for each request. @defaultValue none, for a console without logins */
+  /** An API token, or that of a console without accounts. A function is called for each request. @defaultValue none */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /**
    * Milliseconds until a request fails with `deadline-exceeded`. A request that a stopping node refuses is repeated

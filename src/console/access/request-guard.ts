@@ -11,6 +11,8 @@ import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-mes
 import type { AuditLog } from '../../host/audit-log.ts';
 import { type ApiTokens, isApiToken } from '../../node/logins/api-tokens.ts';
 import type { Logger } from '../../base/logger.ts';
+import { isConsoleToken } from '../../node/logins/console-token-file.ts';
+import type { ConsoleToken } from './console-token.ts';
 import { findCorsOrigin } from './cors.ts';
 import { Caller, type ConsoleUser, mayUseConsole } from '../../node/logins/caller.ts';
 import { EarlyLogin, isUser, type KnownUser, type Logins } from '../../node/logins/logins.ts';
@@ -33,6 +35,7 @@ export interface GuardParts {
   readonly logins: Logins;
   readonly cookies: SessionCookies;
   readonly tokens: ApiTokens;
+  readonly consoleToken: ConsoleToken;
   readonly oidc: OidcLogin | undefined;
   readonly logger: Logger;
   readonly audit: AuditLog;
@@ -43,7 +46,6 @@ export interface GuardParts {
    * it.
    */
   readonly recheckMs: number;
-  readonly needsLogin: () => boolean;
   /** Other origins whose pages may use the API. */
   readonly corsOrigins?: readonly string[] | undefined;
 }
@@ -59,17 +61,17 @@ interface LoginDetails {
   readonly hasEnded?: (() => boolean) | undefined;
 }
 
-/** The user of a console without logins, where any client on this machine has all permissions. */
-const localUser: ConsoleUser = { name: 'local', mayChange: true };
+type TokenVerifier = Pick<ApiTokens, 'check' | 'rateLimitNameOf'>;
+
 /** Timeout for checking credentials, including the hooks of the application. */
 const loginTimeoutMs = 10_000;
 
 /**
  * Authenticates the HTTP requests and WebSocket connections of the console.
  *
- * `checkOrigin` first rejects cross-site requests and, if no login is configured, other machines. `findCaller` then
- * tries the `authenticate` hook, and otherwise uses a bearer token (API or OIDC), Basic credentials or the session
- * cookie, in that order. Failed passwords and tokens are rate-limited.
+ * `checkOrigin` first rejects cross-site requests. `findCaller` then tries the `authenticate` hook, and otherwise uses
+ * a bearer token (API, OIDC or that of the console), Basic credentials or the session cookie, in that order. Failed
+ * passwords and tokens are rate-limited.
  *
  * An open connection must not outlive its login. The guard therefore remembers how each caller has logged in, and
  * `watchLogin` triggers a new check after a revocation, an expiry or a logout, and periodically for hooks. A connection
@@ -90,7 +92,10 @@ export class RequestGuard {
    * response to send. Rejects with `overloaded` after too many wrong passwords or tokens.
    */
   async admit(request: ConsoleRequest): Promise<Caller | PlainResponse> {
-    const callerOrRefusal = this.checkOrigin(request) ?? (await this.findCaller(request)) ?? loginChallenge(request);
+    const callerOrRefusal =
+      this.checkOrigin(request) ??
+      (await this.findCaller(request)) ??
+      loginChallenge(request, this.#parts.consoleToken);
     return (
       (callerOrRefusal instanceof Caller ? this.checkTenant(callerOrRefusal.account) : undefined) ?? callerOrRefusal
     );
@@ -105,12 +110,11 @@ export class RequestGuard {
       : refusal(403, `tenant ${tenant.name} is suspended: ask the operator`);
   }
 
-  /** Returns a 403 response for pages of unlisted origins and, if no login is configured, for other machines. */
+  /** Returns a 403 response for pages of unlisted origins. */
   checkOrigin(request: ConsoleRequest): PlainResponse | undefined {
     const isListed = findCorsOrigin(request, this.#parts.corsOrigins) !== undefined;
     const crossSiteError = isListed ? undefined : findCrossSiteError(request);
-    if (crossSiteError !== undefined) return refusal(403, crossSiteError);
-    return this.#parts.needsLogin() ? undefined : checkLocal(request);
+    return crossSiteError === undefined ? undefined : refusal(403, crossSiteError);
   }
 
   /**
@@ -195,16 +199,14 @@ export class RequestGuard {
   async #findUser(
     request: ConsoleRequest,
   ): Promise<LoginDetails & { readonly user?: ConsoleUser | Caller | undefined }> {
-    const { needsLogin, authenticate, cookies, oidc } = this.#parts;
-    // A token belongs to an account, so its creation uses credentials even on a console that does not require them.
-    const isForToken = request.path === '/api/tokens/create' && readHeader(request, 'authorization') !== undefined;
-    if (!needsLogin() && !isForToken) return { user: localUser };
+    const { authenticate, cookies } = this.#parts;
     const { headers, from } = request;
     const hookUser = authenticate && (await this.#withTimeout(Promise.resolve({ headers, from }).then(authenticate)));
     if (isUser(hookUser)) return { user: hookUser, source: 'hook' };
     const token = readBearer(request);
-    if (token !== undefined && (isApiToken(token) || oidc !== undefined)) {
-      return { user: await this.#checkToken(token, request) };
+    const verifier = token === undefined ? undefined : this.#findVerifier(token);
+    if (token !== undefined && verifier !== undefined) {
+      return { user: await this.checkToken(verifier, token, request) };
     }
     const credentials = readCredentials(request);
     if (credentials === undefined) return { ...(await cookies.find(request)), source: 'cookie' };
@@ -216,9 +218,16 @@ export class RequestGuard {
       : { user: verified.user, hasEnded: verified.hasEnded };
   }
 
-  #checkToken(token: string, request: ConsoleRequest): Promise<Caller | undefined> {
-    const { failedLoginLimit: guesses, tokens, oidc } = this.#parts;
-    const verifier = isApiToken(token) ? tokens : (oidc ?? tokens);
+  /** Returns `undefined` for the token of another program, such as a proxy, which leaves the login to the cookie. */
+  #findVerifier(token: string): TokenVerifier | undefined {
+    const { tokens, consoleToken, oidc } = this.#parts;
+    if (isConsoleToken(token)) return consoleToken;
+    return isApiToken(token) ? tokens : oidc;
+  }
+
+  /** Returns the caller of a token. Rejects with `overloaded` after too many wrong tokens. */
+  checkToken(verifier: TokenVerifier, token: string, request: ConsoleRequest): Promise<Caller | undefined> {
+    const { failedLoginLimit: guesses } = this.#parts;
     this.#warnOfClearText(request);
     return guesses.guard(
       { way: 'console', remote: request.from, account: verifier.rateLimitNameOf(token), secret: textToBytes(token) },
@@ -262,11 +271,11 @@ export class RequestGuard {
   }
 }
 
-function loginChallenge(request: ConsoleRequest): PlainResponse {
-  const missing =
-    readBearer(request) === undefined
-      ? 'a user and a password are needed'
-      : 'the token is wrong, has expired or was revoked';
+function loginChallenge(request: ConsoleRequest, consoleToken: ConsoleToken): PlainResponse {
+  const needed = consoleToken.isValid
+    ? 'the token of the console is needed, as the header authorization: Bearer TOKEN. It is in the link that the node printed at its start'
+    : 'a user and a password are needed';
+  const missing = readBearer(request) === undefined ? needed : 'the token is wrong, has expired or was revoked';
   const response = refusal(401, readCredentials(request) === undefined ? missing : 'wrong user or password');
   // The console's page has its own login form. With `Basic`, the browser would also show its dialog.
   const scheme = readHeader(request, 'x-requested-with') === undefined ? 'Basic' : 'Cookie';
@@ -288,19 +297,6 @@ function findCrossSiteError(request: ConsoleRequest): string | undefined {
   const origin = readHeader(request, 'origin');
   if (origin === undefined || origin.replace(/^https?:\/\//, '') === readHeader(request, 'host')) return undefined;
   return 'requests from pages of other sites are refused';
-}
-
-/**
- * Without a login, only loopback clients with a loopback `Host` header are served. The `Host` check prevents DNS
- * rebinding, in which a site points its own name at this machine.
- */
-function checkLocal(request: ConsoleRequest): PlainResponse | undefined {
-  if (!isLoopbackHost(request.from)) {
-    return refusal(403, 'the console has no login, so it answers only this machine');
-  }
-  const host = readHeader(request, 'host')?.replace(/:\d+$/, '') ?? '';
-  if (isLoopbackHost(host.replace(/^\[(.*)\]$/, '$1'))) return undefined;
-  return refusal(403, `the console has no login, so it answers only under localhost and 127.0.0.1, not under ${host}`);
 }
 
 function readBearer(request: ConsoleRequest): string | undefined {

@@ -14,6 +14,7 @@ import { type ConsoleRequest, readHeader } from '../http-message.ts';
 import { sessionsContract } from '../../node/logins/node-logins.ts';
 import type { Caller, ConsoleUser } from '../../node/logins/caller.ts';
 import type { Logins, SessionUser } from '../../node/logins/logins.ts';
+import type { ConsoleToken } from './console-token.ts';
 import type { OidcLogin } from './oidc-login.ts';
 import { PendingRevocations } from '../../node/logins/pending-revocations.ts';
 import { sessionMs, type SessionTable } from '../../node/logins/session-table.ts';
@@ -45,6 +46,7 @@ export interface CookieParts {
   readonly secrets: Secrets;
   readonly logins: Logins;
   readonly sessions: SessionTable;
+  readonly consoleToken: Pick<ConsoleToken, 'resume'>;
   readonly oidc: OidcLogin | undefined;
 }
 
@@ -96,7 +98,7 @@ export class SessionCookies {
    * stores the session is still a member but does not respond.
    */
   async find(request: ConsoleRequest): Promise<CookieLogin | undefined> {
-    const { logins, oidc, sessions } = this.#parts;
+    const { logins, consoleToken, oidc, sessions } = this.#parts;
     const cookie = readCookie(request);
     if (cookie === undefined) return undefined;
     const { token, home } = cookie;
@@ -111,7 +113,9 @@ export class SessionCookies {
     // Rebuilds the user from the session, or returns `undefined` if the login is no longer valid. Only OIDC sessions
     // have `groups`.
     const resume = (): CookieLogin['user'] | undefined =>
-      session.groups === undefined ? logins.resume(session, token) : oidc?.resume(session, token);
+      session.groups === undefined
+        ? (logins.resume(session, token) ?? consoleToken.resume(session, token))
+        : oidc?.resume(session, token);
     const user = resume();
     return user && { user, hasEnded: () => logoutSignal.cancelled || resume() === undefined };
   }

@@ -1,6 +1,6 @@
 /**
- * The HTTP endpoints with which the console's web page logs a user in and out, by password or through an OIDC provider,
- * and finds out who is logged in and what that user may do.
+ * The HTTP endpoints with which the console's web page logs a user in and out, by password, by the console's link or
+ * through an OIDC provider, and finds out who is logged in and what that user may do.
  */
 import { packageVersion } from '../../base/version.ts';
 import type { AdminArea } from '../../cluster/access/api.ts';
@@ -15,7 +15,6 @@ import type { GuardParts, RequestGuard } from './request-guard.ts';
 /** The response of `GET /api/session`, which the page requests first. An unauthenticated client gets `null`. */
 export interface SessionInfo {
   readonly user: string;
-  readonly needsLogin: boolean;
   readonly node: string;
   readonly version: string;
   /** The areas that the user may view. An area is a part of the console, such as `devices`. */
@@ -50,18 +49,19 @@ export const sessionHandlers: ReadonlyMap<string, SessionHandler> = new Map([
   ['GET /api/session', describe],
   ['POST /api/login', logIn],
   ['POST /api/logout', logOut],
+  ['GET /api/link', async ({ consoleToken }) => jsonResponse(consoleToken.isValid)],
+  ['POST /api/link', logInByLink],
   ['GET /api/oidc', async ({ oidc }) => jsonResponse(oidc !== undefined)],
   ['GET /api/oidc-login', beginOidc],
   ['GET /api/oidc-callback', endOidc],
 ]);
 
-async function describe({ node, guard, needsLogin }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
+async function describe({ node, guard }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
   const caller = await guard.findCaller(request);
   if (caller === undefined) return jsonResponse(undefined);
   const services = new Set(node.rpc.instances().map(({ service }) => service.name));
   return jsonResponse({
     user: caller.name,
-    needsLogin: needsLogin(),
     node: node.name,
     version: packageVersion,
     view: caller.areas('view'),
@@ -87,6 +87,19 @@ async function logIn({ guard, cookies, audit, logins }: SessionParts, request: C
   return {
     ...jsonResponse(undefined),
     headers: { 'set-cookie': cookies.open(request, (token) => logins.toSession(known, token)) },
+  };
+}
+
+/** Responds with whether the token has opened a session. The page forgets a token that has not. */
+async function logInByLink(parts: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
+  const { guard, cookies, audit, consoleToken } = parts;
+  const { token } = readBody({ token: required('the token of the console') }, request);
+  const caller = await guard.checkToken(consoleToken, token, request);
+  if (caller === undefined) return jsonResponse(false);
+  audit.record({ user: caller.name, from: request.from, action: 'login', subject: '', result: 'done' });
+  return {
+    ...jsonResponse(true),
+    headers: { 'set-cookie': cookies.open(request, (sessionToken) => consoleToken.toSession(sessionToken)) },
   };
 }
 

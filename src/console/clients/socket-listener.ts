@@ -125,10 +125,10 @@ export class SocketListener {
     const refused = guard.checkOrigin({ ...request, headers });
     // The reason is logged, because a browser does not reveal it to the page.
     if (refused !== undefined) {
-      logger.warn(
-        'a WebSocket client was refused; pages of other sites need the option origins, and other machines a login',
-        { origin: origin?.slice(0, 200), from: request.from },
-      );
+      logger.warn('a WebSocket client was refused; pages of other sites need the option origins', {
+        origin: origin?.slice(0, 200),
+        from: request.from,
+      });
     }
     return refused;
   }

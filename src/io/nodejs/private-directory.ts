@@ -25,7 +25,7 @@ export async function makePrivate(root: string, logger: Logger): Promise<void> {
 }
 
 async function restrictIfOnlyData(root: string): Promise<void> {
-  if ((await readdir(root)).every((name) => /^(?:scalebus\.json|logs$|lock-|state-end)/.test(name))) {
+  if ((await readdir(root)).every((name) => /^(?:scalebus\.json|logs$|lock-|state-end|console-token$)/.test(name))) {
     await restrictAccess(root);
   }
 }

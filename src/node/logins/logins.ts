@@ -5,6 +5,7 @@ import { readLoginName } from '../../base/tenant-names.ts';
 import type { FixedAccess } from '../../cluster/access/api.ts';
 import type { Passwords } from '../../cluster/access/passwords.ts';
 import type { Secrets } from '../../base/secrets.ts';
+import type { Startup } from '../../host/startup.ts';
 import { type ConsoleUser, mayUseConsole } from './caller.ts';
 
 /** Finds the user of a name and a password. */
@@ -41,6 +42,11 @@ export class EarlyLogin extends ClusterError {
   constructor(reason: string) {
     super('unavailable', `${reason}: try again`, { ran: false });
   }
+}
+
+/** Stored accounts are resources (configuration documents), so they are loaded once that feature has started. */
+export function isLoadingAccounts(startup: Startup): boolean {
+  return startup.parts().some(({ name, state }) => name === 'resources' && state === 'starting');
 }
 
 /** A user whose password was verified. */

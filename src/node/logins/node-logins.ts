@@ -15,7 +15,7 @@ import { NodeSecrets } from '../../io/nodejs/node-secrets.ts';
 import { registry } from '../../state/registry/feature.ts';
 import { readPasswordMarks } from '../../state/resources/api/account-password.ts';
 import { ApiTokens, type TokenNotifier } from './api-tokens.ts';
-import { Logins, type LoginSources, type SessionUser } from './logins.ts';
+import { isLoadingAccounts, Logins, type LoginSources, type SessionUser } from './logins.ts';
 import { SessionTable } from './session-table.ts';
 
 /** The service by which consoles share sessions, and announce the end of a token. */
@@ -47,10 +47,7 @@ export function createLogins(
 ): { readonly logins: Logins; readonly tokens: ApiTokens } {
   const { clock, logger, access } = host.parts;
   const secrets = new NodeSecrets();
-  // Stored accounts are resources (configuration documents), so they are loaded once that feature has started.
-  const hasAccounts = (): boolean =>
-    sources.accounts === undefined ||
-    !host.startup.parts().some(({ name, state }) => name === 'resources' && state === 'starting');
+  const hasAccounts = (): boolean => sources.accounts === undefined || !isLoadingAccounts(host.startup);
   const logins = new Logins({
     ...sources,
     secrets,

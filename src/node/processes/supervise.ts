@@ -7,6 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import { checkInteger } from '../../base/option-checks.ts';
 import { chooseLogger } from '../../io/nodejs/choose-logger.ts';
 import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
+import { chooseConsoleToken, consoleTokenVariable } from '../logins/console-token-file.ts';
 import { createOptionSources } from '../node-environment.ts';
 import { type NodeOptions, resolveNodeOptions } from '../options/node-options.ts';
 import { toProcessOptions } from './process-options.ts';
@@ -33,6 +34,7 @@ export async function supervise(processes: number | 'auto', options: NodeOptions
   const sharedEnvironment = {
     SCALEBUS_PROCESS_GROUP: group,
     SCALEBUS_PROCESS_SOCKETS: socketDirectory,
+    [consoleTokenVariable]: chooseConsoleToken(options.data && join(options.data, '1')),
   };
   const workers = new Map<number, Worker>();
   const error = await new Promise<ClusterError | undefined>((resolve) => {

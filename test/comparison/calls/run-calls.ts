@@ -13,6 +13,7 @@ import type { GeneratedCall, Way } from './draw-calls.ts';
 import { callOverHttp, callOverRsocket, connectRsocketClient } from './external-clients.ts';
 import { callTyped, serve } from './services.ts';
 import { describeValue } from './values.ts';
+import { everybody } from '../../console/everybody.ts';
 
 export interface CallsSide extends Plan {
   readonly seed: number;
@@ -94,7 +95,7 @@ async function makeCalls(
 
 async function connect(sim: SimCluster, node: ClusterNode) {
   await node.startup.whenReady();
-  const [{ app }, link] = [await openConsole(node, {}), await connectRsocketClient(sim, node.name)];
+  const [{ app }, link] = [await openConsole(node, everybody), await connectRsocketClient(sim, node.name)];
   return {
     http: (generated: GeneratedCall) => callOverHttp(app, generated),
     rsocket: (generated: GeneratedCall) => callOverRsocket(sim.simulator, link, generated),

@@ -8,6 +8,7 @@ import {
   createMqttGateway,
   createNode,
 } from '../../../src/index.ts';
+import { everybody } from '../../console/everybody.ts';
 
 describe('the API behind the device pages', () => {
   let node: ClusterNode;
@@ -18,7 +19,7 @@ describe('the API behind the device pages', () => {
   before(async () => {
     node = createNode({ port: 0, seeds: [], logger: false });
     await node.start();
-    const httpConsole = createConsole(node, { listen: '127.0.0.1:0' });
+    const httpConsole = createConsole(node, { listen: '127.0.0.1:0', ...everybody });
     await httpConsole.start();
     ({ url } = httpConsole);
   });

@@ -235,6 +235,8 @@ export const openAddresses: readonly string[] = [
   'GET /api/session',
   'POST /api/login',
   'POST /api/logout',
+  'GET /api/link',
+  'POST /api/link',
   'GET /api/oidc',
   'GET /api/oidc-login',
   'GET /api/oidc-callback',

@@ -16,6 +16,7 @@ import {
 import { readHeapLimit } from '../../../src/io/nodejs/read-heap.ts';
 import { SlowReader, type UnreadBytes } from '../../../src/io/transport/unread-bytes.ts';
 import { eventually } from '../process-fixture.ts';
+import { everybody } from '../../console/everybody.ts';
 
 /** The address of a port, and what a client says there to get long answers, or the events on `/mqtt/a`. */
 type Way = (node: ClusterNode) => Promise<readonly [address: string, ...packets: (string | Uint8Array)[]]>;
@@ -41,7 +42,7 @@ const ways: Record<string, Way> = {
     ...subscriber,
   ],
   'a client of the HTTP API': async (node) => {
-    const opened = createConsole(node, { listen: '127.0.0.1:0' });
+    const opened = createConsole(node, { listen: '127.0.0.1:0', ...everybody });
     await opened.start();
     const { host } = new URL(opened.url);
     // The second answer waits behind the first, so the system takes none of it.

@@ -43,12 +43,6 @@ const shop = defineService('shop', {
 const sold = defineEvent('/shop/{id}/sold', z.object({ pieces: z.number() }));
 const ann = { user: 'ann', password: 'a password of ann: ä' };
 
-async function openWithoutLogin(node: ClusterNode): Promise<string> {
-  const opened = createConsole(node, { listen: '127.0.0.1:0' });
-  await opened.start();
-  return opened.url;
-}
-
 describe('clients without Node', () => {
   const clients: BrowserClient[] = [];
   const served = { items: 0, ended: 0, hanging: 0 };
@@ -256,7 +250,11 @@ describe('clients without Node', () => {
       defineEvent,
       defineService,
       createNode: () => node,
-      connect: async () => join({}, [await openWithoutLogin(node)]),
+      connect: async () => {
+        const opened = createConsole(node, { listen: '127.0.0.1:0' });
+        await opened.start();
+        return join({ token: opened.token }, [opened.url]);
+      },
       console: { log: (...values: unknown[]) => printed.push(values) },
     };
     try {

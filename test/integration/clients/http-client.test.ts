@@ -23,7 +23,7 @@ describe('scalebus/client', function suite() {
   before(async () => {
     node = await consoles.startNode({ registry: true, data: consoles.folder() });
     await listen('127.0.0.1:0');
-    client = createClient(server.url, { timeoutMs: 30_000 });
+    client = createClient(server.url, { token: server.token, timeoutMs: 30_000 });
   });
   beforeEach(() => void (stop = new AbortController()));
   afterEach(() => stop.abort());

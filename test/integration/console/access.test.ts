@@ -31,7 +31,7 @@ describe('accounts and roles in the console', function access() {
     assert.deepEqual([await client.status('services/shop/price', {}), logged.length], [500, 1]);
   });
 
-  it('creates the token of an account on a console that needs no login', async () => {
+  it('creates the token of an account that has no console permission', async () => {
     const { client } = await consoles.start({ registry: true, accounts: { billing: { key, call: ['shop'] } } });
     const request = { label: 'app' };
     const create = (sender: Client) => sender.json<{ user: string; token: string }>('tokens/create', request);
@@ -40,7 +40,7 @@ describe('accounts and roles in the console', function access() {
     assert.deepEqual([user, child.user], ['billing', 'billing']);
     assert.equal(await client.as('billing', 'a wrong password').status('tokens/create', request), 401);
     assert.equal(await client.status('tokens/create', request), 403);
-    assert.equal(await client.as('billing').status('members'), 200, 'other endpoints still need no login');
+    assert.equal(await client.as('billing').status('members'), 403);
   });
 
   it('refuses every route without a login, and to an account without permissions', async () => {

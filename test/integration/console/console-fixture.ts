@@ -95,7 +95,9 @@ export class Consoles {
     const node = await this.startNode(options);
     const opened = createConsole(node, { listen: '127.0.0.1:0', ...own });
     await opened.start();
-    return { node, client: new Client(opened.url) };
+    // A test that names `accounts` logs in by itself.
+    const hasToken = own.accounts === undefined && opened.loginUrl !== opened.url;
+    return { node, client: new Client(opened.url, hasToken ? { authorization: `Bearer ${opened.token}` } : {}) };
   }
 
   async stop(): Promise<void> {

@@ -11,6 +11,7 @@ import type { Rows } from '../../../src/host/operations/paging.ts';
 import { createConsole, createMqttBroker } from '../../../src/index.ts';
 import { eventually } from '../process-fixture.ts';
 import { Consoles, key } from './console-fixture.ts';
+import { everybody } from '../../console/everybody.ts';
 
 describe('the HTTP API of the console', function routes() {
   this.timeout(60_000);
@@ -49,7 +50,7 @@ describe('the HTTP API of the console', function routes() {
 
   it('accepts a body that a framework has parsed, and survives one that is nested too deeply', async () => {
     const { node } = await consoles.start();
-    const { handler } = createConsole(node);
+    const { handler } = createConsole(node, everybody);
     const server = createServer(
       (request, response) => void json(request).then((body) => handler(Object.assign(request, { body }), response)),
     ).listen(0, '127.0.0.1');

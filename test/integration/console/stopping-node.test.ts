@@ -6,6 +6,7 @@ import { createClient } from '../../../src/clients/http/index.ts';
 import { call, type ClusterNode, defineService } from '../../../src/index.ts';
 import { eventually } from '../process-fixture.ts';
 import { Consoles } from './console-fixture.ts';
+import { everybody } from '../../console/everybody.ts';
 
 const shop = defineService('shop', { version: '1.0.0', methods: { buy: call<boolean, string>() } });
 
@@ -36,7 +37,7 @@ describe('HTTP requests to a node that stops', function stoppingNode() {
   }
 
   it('are served while it waits for its handlers, on connections that then close', async () => {
-    const { node, client } = await consoles.start();
+    const { node, client } = await consoles.start({}, everybody);
     const { begun, end } = serveShop(node);
     const long = createClient(client.url).call('shop', 'buy', true);
     await begun.opened;
@@ -51,7 +52,7 @@ describe('HTTP requests to a node that stops', function stoppingNode() {
   });
 
   it('are completed if they wait for another node', async () => {
-    const { node, client } = await consoles.start();
+    const { node, client } = await consoles.start({}, everybody);
     let haveModulesStopped = false;
     node.parts.onStop('probe', async () => void (haveModulesStopped = true));
     const other = await consoles.startNode();
@@ -68,7 +69,7 @@ describe('HTTP requests to a node that stops', function stoppingNode() {
   });
 
   it('do not hold it beyond the option drain', async () => {
-    const { node, client } = await consoles.start({ drain: '0s' });
+    const { node, client } = await consoles.start({ drain: '0s' }, everybody);
     const other = await consoles.startNode();
     const { begun, end } = serveShop(other);
     await eventually('the service is known', () => node.rpc.instances('shop').length === 1);
@@ -80,7 +81,7 @@ describe('HTTP requests to a node that stops', function stoppingNode() {
   });
 
   it('are repeated by scalebus/client when it refuses them, and reach another node through a TCP balancer', async () => {
-    const backends = [await consoles.start(), await consoles.start()] as const;
+    const backends = [await consoles.start({}, everybody), await consoles.start({}, everybody)] as const;
     const [{ node: first }, { node: second }] = backends;
     const [refusing, end] = [createGate(), createGate()];
     first.parts.onStop('hold', () => {

@@ -162,6 +162,14 @@ export class GuideReader {
     return job;
   }
 
+  /** Starts a node whose console has no accounts, and sets `TOKEN` to the token in the link that it prints. */
+  async nodeWithToken(line: string): Promise<string> {
+    const job = await this.node(line);
+    await untilPrinted(job, /#token=/);
+    this.env['TOKEN'] = /#token=(\w+)/.exec(job.text())?.[1] ?? '';
+    return this.env['TOKEN'];
+  }
+
   /** Lets later commands use this node. */
   use(node: Job): void {
     this.env['SCALEBUS_NODE'] = /^node \S+ (\S+)$/m.exec(node.text())?.[1] ?? assert.fail(node.text());

@@ -98,7 +98,7 @@ describe('the commands of the guide to the command line', function guide() {
     copyFileSync(fixture('node-a'), 'cert.pem');
     copyFileSync(fixture('node-a-key'), 'key.pem');
     await reader.node(
-      'scalebus node --registry --data data --http 127.0.0.1:7780 --http-accounts --http-cert cert.pem --http-key key.pem',
+      'scalebus node --registry --data data --http 127.0.0.1:7780 --http-cert cert.pem --http-key key.pem',
     );
     reader.secrets.push(key);
     await reader.type('scalebus account add anna --view cluster');
@@ -131,8 +131,8 @@ describe('the settings of the guide to the console', function guide() {
 
   it('open the API to the site of --http-cors-origin', async () => {
     const origin = 'https://app.test';
-    await reader.node(`scalebus node --http 127.0.0.1:7780 --http-cors-origin ${origin}`);
-    const answer = await ask('api/members', { origin });
+    const token = await reader.nodeWithToken(`scalebus node --http 127.0.0.1:7780 --http-cors-origin ${origin}`);
+    const answer = await ask('api/members', { origin, authorization: `Bearer ${token}` });
     assert.deepEqual([answer.status, answer.headers.get('access-control-allow-origin')], [200, origin]);
   });
 

@@ -21,7 +21,9 @@ await node.start();
 const holder = `${node.name}/${node.members().find(({ name }) => name === node.name)?.epoch}`;
 let sessions = 1;
 
-if (listen !== undefined) await createConsole(node, { listen }).start();
+if (listen !== undefined) {
+  await createConsole(node, { listen, authenticate: () => ({ name: 'local', mayChange: true }) }).start();
+}
 if (job !== undefined) {
   await node.jobs.define<{ failures: number; hangs: boolean }>(
     'mail',

@@ -29,6 +29,12 @@ describe('several processes', function processes() {
       eventually(`${count} starts`, () => node.out.split('\nmqtt ').length > count, 120_000);
     await starts(2);
     assert.deepEqual(readdirSync(real.file('data')), ['1', '2']);
+    const readToken = (number: string): string =>
+      readFileSync(join(real.file('data'), number, 'console-token'), 'utf8');
+    await eventually('a link', () => node.errors.includes('#token='));
+    await eventually('the second token', () => existsSync(join(real.file('data'), '2', 'console-token')));
+    const token = readToken('1').trim();
+    assert.deepEqual([readToken('2').trim(), node.errors.match(/(?<=#token=)\w+/g)], [token, [token]]);
     if (existsSync('/proc/net/unix')) {
       const ports = Array.from(node.out.matchAll(/^node .*:(\d+)$/gm), ([, port]) => port).join('|');
       assert.match(readFileSync('/proc/net/unix', 'utf8'), new RegExp(` 03 +\\d+ .*scalebus-.*/(${ports})$`, 'm'));
@@ -43,7 +49,9 @@ describe('several processes', function processes() {
     await eventually(
       'each process has a client and complete copies',
       async () => {
-        const text = await (await fetch(`http://${http}/metrics`)).text();
+        const text = await (
+          await fetch(`http://${http}/metrics`, { headers: { authorization: `Bearer ${token}` } })
+        ).text();
         assert.ok(text.split('# TYPE scalebus_members ').length <= 2);
         return [
           /^scalebus_mqtt_clients\{process="[12]"\} 1$/gm,

@@ -35,13 +35,13 @@ describe('the guides to devices', function guides() {
 
     it('add, command and read a device over HTTP', async () => {
       const [put, command, read, table] = reader.lines('http', 4);
-      await reader.node('scalebus node --mqtt 127.0.0.1:1883 --http 127.0.0.1:7780');
+      await reader.nodeWithToken('scalebus node --mqtt 127.0.0.1:1883 --http 127.0.0.1:7780');
       assert.match(await reader.type(put), /added/);
       assert.match(await reader.type(command), /"status":"kept"/);
       const info = await reader.type('scalebus device info boiler/b1');
       assert.match(info, /^kept +restart/m);
       assert.doesNotMatch(info, /first-secret/);
-      const offline = "curl 'http://127.0.0.1:7780/api/devices?state=offline'";
+      const offline = `curl -H "authorization: Bearer $TOKEN" 'http://127.0.0.1:7780/api/devices?state=offline'`;
       assert.match(await reader.type(offline), /"devices":\[\]/);
       await reader.type(report(21.5));
       await reader.repeat(offline, /"device":"boiler\/b1"/);

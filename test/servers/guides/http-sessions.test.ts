@@ -23,13 +23,14 @@ describe('the commands of the guide to the console', function guide() {
   const asAnna = (line = ''): string => line.replace('-u anna', "-u 'anna:choose another password'");
 
   it('log users in, follow and publish events, write the audit log, and revoke a token', async () => {
-    await reader.node(reader.block('start'));
+    await reader.nodeWithToken(reader.block('start'));
+    assert.match(await reader.type(reader.block('link-token')), /"name":"gateway"/);
     reader.setVariable('SUDO_USER', 'anna');
     await reader.type(reader.block('audit'));
     await reader.save('people.yaml', reader.block('people.yaml'));
     const [apply, members] = reader.lines('accounts', 2);
     await reader.type(apply);
-    await reader.repeat('curl http://127.0.0.1:7780/api/members', /unauthorized/);
+    await reader.repeat('curl -H "authorization: Bearer $TOKEN" http://127.0.0.1:7780/api/members', /unauthorized/);
     await reader.repeat(members, /"name":"gateway"/);
     await reader.repeat('scalebus stream read audit --from start --until-now', /"user":"anna \(guest\)"/);
 
@@ -60,7 +61,7 @@ describe('the commands of the guide to the console', function guide() {
     assert.match(await reader.type(request), /unauthorized/);
   });
 
-  it('serve HTTPS, which denies access until an account exists and sets HSTS for a day', async () => {
+  it('serve HTTPS, which needs a login and sets HSTS for a day', async () => {
     copyFileSync(fixture('node-a'), 'fullchain.pem');
     copyFileSync(fixture('node-a-key'), 'privkey.pem');
     await reader.node(reader.block('https'));
@@ -85,7 +86,7 @@ describe('the commands of the guide to clients', function guide() {
       const shop = defineService('shop', { version: '1.0.0', methods: { price: call() } });
       export const start = (node) => void node.rpc.register(shop, { price: ({ item }) => item.length });`,
     );
-    await reader.node(`${reader.block('start')} --load ./shop.mjs`);
+    await reader.nodeWithToken(`${reader.block('start')} --load ./shop.mjs`);
     assert.equal(await reader.type(`${reader.block('curl')} -s`), '3\n');
     assert.match(await reader.type(`${reader.block('curl')} -i -H 'origin: http://127.0.0.1:8000'`), /^HTTP\/1.1 403/);
   });
@@ -172,9 +173,7 @@ describe('the commands of the guide to security', function guide() {
   });
 
   it('read the password of an account from a file, and store only its hash', async () => {
-    await reader.node(
-      'scalebus node --registry --data data --http 127.0.0.1:7780 --http-accounts --mqtt 127.0.0.1:1883',
-    );
+    await reader.node('scalebus node --registry --data data --http 127.0.0.1:7780 --mqtt 127.0.0.1:1883');
     await reader.save('anna.txt', 'the password in the file\n');
     await reader.save('account.yaml', readNamedBlock('docs/guide/security.md', 'account.yaml'));
     await reader.type('scalebus apply -f account.yaml --wait');

@@ -37,14 +37,19 @@ async function startNode(reader: GuideReader, config: string): Promise<Job> {
 describeGuide('mqtt-broker', (reader, real) => {
   it('accept messages and respond to queries over HTTP', async () => {
     const [command, publish, read] = reader.lines('http', 3);
-    await reader.node('scalebus node --mqtt 127.0.0.1:1883 --http 127.0.0.1:7780');
+    await reader.nodeWithToken('scalebus node --mqtt 127.0.0.1:1883 --http 127.0.0.1:7780');
     await reader.type(command);
     await reader.type(publish);
     await reader.repeat(read, new RegExp(`"room/fan".*"base64":"${btoa('off')}"`));
     assert.equal(await reader.type("mosquitto_sub -i me -c -q 1 -t room/light -C 1 -F '%q %r %p'"), '1 1 on\n');
     await real.connect(await reader.local('mqtt://127.0.0.1:1883'), { clientId: 'other' });
-    await reader.repeat("curl '127.0.0.1:7780/api/clients?clientId=me'", /"connected":false/);
-    const answer = await reader.type("curl '127.0.0.1:7780/api/clients?clientId=other'");
+    await reader.repeat(
+      `curl -H "authorization: Bearer $TOKEN" '127.0.0.1:7780/api/clients?clientId=me'`,
+      /"connected":false/,
+    );
+    const answer = await reader.type(
+      `curl -H "authorization: Bearer $TOKEN" '127.0.0.1:7780/api/clients?clientId=other'`,
+    );
     assert.deepEqual(answer.match(/"connected":\w+/g), ['"connected":true']);
   });
 

@@ -1,4 +1,6 @@
 import type { VNode } from 'preact';
+import { address } from '../../data/addresses.ts';
+import { useApi } from '../../data/api.ts';
 import type { ViewProps } from '../../data/cluster.ts';
 import { fieldOf } from '../../forms/form-values.ts';
 import { Notice } from '../../ui/basics.tsx';
@@ -6,8 +8,8 @@ import { isResourcePage, ResourcePage } from '../resources/resource-page.tsx';
 import { type KindRow, KindTable } from './kind-table.tsx';
 import { listToText, permissionsToText } from './permissions-text.ts';
 
-const noLoginWarning =
-  'This console asks for no login. With the first account it does, so let that account manage all areas.';
+const firstAccountNote =
+  'The link of this console stops working with the first account, so let that account manage all areas.';
 
 /**
  * The Accounts page of the console. An account is a login with permissions, and a role is a set of permissions that
@@ -17,7 +19,8 @@ const noLoginWarning =
 export function Accounts({ session }: ViewProps): VNode {
   // `session.manage` lists the areas that the user may change.
   const mayChange = session.manage.includes('resources');
-  const warning = <Notice tone="info" text={mayChange && !session.needsLogin ? noLoginWarning : ''} />;
+  const { data: hasLink } = useApi(address('link'));
+  const warning = <Notice tone="info" text={mayChange && hasLink === true ? firstAccountNote : ''} />;
   // The URL names a resource to edit or create.
   if (isResourcePage()) {
     return (
