@@ -277,9 +277,9 @@ for (const [type, database] of [
       await rig.start({ ...login, ssl: { cacertfile: tlsFiles.ca }, forwards });
       await rig.send('/out/a', 1);
       await rig.settled(1);
-      const required = { ...login, server: `${login.server}?sslmode=require`, forwards };
-      assert.deepEqual(await rig.test(required), [true, '']);
-      assert.match((await rig.test({ ...required, tls: true })).join(), /^false,.*certificate/);
+      const withMode = (mode: string) => rig.test({ ...login, server: `${login.server}?sslmode=${mode}`, forwards });
+      assert.deepEqual(await withMode('no-verify'), [true, '']);
+      assert.match((await withMode('require')).join(), /^false,.*certificate/);
     });
 
     it('stores each message once while the server is killed and restarted', async () => {

@@ -104,7 +104,7 @@ describe('databases in typical production setups', function databases() {
 
     it('keeps the registry in its schema, so a lock has one holder', async () => {
       const one = await startNode(`${direct}?currentSchema=plant`);
-      const two = await startNode(`${pooled}/postgres?currentSchema=plant&sslmode=require`);
+      const two = await startNode(`${pooled}/postgres?currentSchema=plant&sslmode=no-verify`);
       const held = await one.registry.lock('invoices');
       await assert.rejects(two.registry.lock('invoices', { waitMs: 0 }));
       await held.release();
@@ -143,7 +143,7 @@ describe('databases in typical production setups', function databases() {
       const application = await open(`${pooled}/single?sslmode=no-verify`);
       const settings = "SELECT name || '=' || setting FROM pg_settings ORDER BY name";
       const before = await application(settings);
-      await (await startNode(`${pooled}/single?currentSchema=plant&sslmode=require`)).registry.put('/a', '1');
+      await (await startNode(`${pooled}/single?currentSchema=plant&sslmode=no-verify`)).registry.put('/a', '1');
       assert.deepEqual(await application(settings), before);
     });
 
@@ -204,7 +204,7 @@ describe('databases in typical production setups', function databases() {
         await table('LOCK TABLES users WRITE');
       };
       const waiting = "SELECT id FROM information_schema.processlist WHERE info RLIKE 'FOR UPDATE$|FROM user[s]'";
-      await checkCancels(`mysql://shop:123456@${place}?sslmode=require`, lock, () => watcher(waiting));
+      await checkCancels(`mysql://shop:123456@${place}?sslmode=no-verify`, lock, () => watcher(waiting));
     });
 
     it('verifies a certificate against the IP address of the server', async () => {

@@ -65,7 +65,7 @@ describe('the SQL login of an MQTT broker', function sqlLogin() {
         type === 'mysql'
           ? "(SELECT variable_value FROM information_schema.session_status WHERE variable_name = 'Ssl_cipher') <> ''"
           : '(SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid())';
-      await eventually('the database has TLS', () => logsIn(`jdbc:${address}?useSSL=true`, isSecure), 90_000);
+      await eventually('the database has TLS', () => logsIn(`jdbc:${address}?sslmode=no-verify`, isSecure), 90_000);
       const cases: readonly (readonly [database: string, admits: boolean, tls?: ClientTls])[] = [
         [address, true],
         [`${address}?sslmode=disable`, false],

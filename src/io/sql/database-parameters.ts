@@ -86,8 +86,8 @@ const tlsNames = {
   crl: ['sslcrl'],
   // Boolean parameters that turn on TLS with a verified certificate.
   checked: ['ssl', 'tls', 'verifyservercertificate'],
-  // Boolean parameters that turn on TLS like `sslmode=require`, which verifies the certificate only if a CA is given.
-  unchecked: ['usessl', 'requiressl'],
+  // Boolean parameters that turn on TLS like `sslmode=require`, which skips the host name if a CA is given.
+  required: ['usessl', 'requiressl'],
 };
 const knownNames = new Set([
   ...Object.values(tlsNames).flat(),
@@ -116,7 +116,7 @@ function readMode(values: ReadonlyMap<string, string>, ca: string | undefined, h
   if (modeName !== undefined) return parseTlsMode(modeName.toLowerCase(), ca);
   if (values.get('ssl') === 'no-verify') return 'encrypt';
   if (tlsNames.checked.some((name) => isOn(values, name))) return 'full';
-  if (tlsNames.unchecked.some((name) => isOn(values, name))) return parseTlsMode('require', ca);
+  if (tlsNames.required.some((name) => isOn(values, name))) return parseTlsMode('require', ca);
   // The parameter is present, but it is false.
   if (['ssl', 'tls', 'usessl'].some((name) => values.has(name))) return 'off';
   return hasFiles || ca !== undefined ? 'full' : 'prefer';
@@ -128,8 +128,7 @@ function parseTlsMode(modeName: string, ca: string | undefined): TlsMode {
   if (modeName.startsWith('prefer')) return 'prefer';
   if (modeName.startsWith('allow')) return 'allow';
   if (modeName === 'no-verify' || modeName === 'accept_invalid_certs') return 'encrypt';
-  const isRequired = /^(?:require|trust)/.test(modeName);
-  if (ca === undefined) return isRequired ? 'encrypt' : 'full';
-  // As in libpq, a CA that the URL names is always verified.
-  return ca !== 'system' && (isRequired || /^verify.ca$/.test(modeName)) ? 'authority' : 'full';
+  // `trust` is MariaDB's word for accepting any certificate. As in libpq, a CA that the URL names is always verified.
+  if (ca === undefined) return modeName === 'trust' ? 'encrypt' : 'full';
+  return ca !== 'system' && /^(?:require|trust|verify.ca$)/.test(modeName) ? 'authority' : 'full';
 }

@@ -44,7 +44,7 @@ describe('the URL of a database', () => {
       'tls',
     ];
     const checks = queries.map((query) => describeTls(readDatabaseUrl({ url: `mysql://db/shop?${query}` })));
-    assert.deepEqual(checks, ['none', 'encrypt', 'encrypt', 'full', 'full', 'full', 'encrypt', 'full', 'full']);
+    assert.deepEqual(checks, ['none', 'full', 'full', 'full', 'full', 'full', 'full', 'full', 'full']);
   });
 
   it('names certificate files as the PostgreSQL and MySQL clients do', () => {
@@ -108,7 +108,7 @@ describe('the URL of a database', () => {
       'sslmode=required': 'full',
       'uselibpqcompat=true&sslmode=allow': 'full',
       'uselibpqcompat=true&sslmode=prefer': 'encrypt',
-      'uselibpqcompat=true&sslmode=require': 'encrypt',
+      'uselibpqcompat=true&sslmode=require': 'full',
       'uselibpqcompat=true&sslmode=require&sslrootcert=/ca': 'authority',
       'uselibpqcompat=true&sslmode=verify-full': 'full',
     };
