@@ -65,12 +65,9 @@ describe('commands that delete stored data @slow', () => {
     assert.match(await run([...applyKeep('7d'), '--purge']), /older than 7d; this cannot be undone.*done$/s);
   });
 
-  it('proceed if the prompt gets no reply, but purge nothing', async () => {
-    assert.match(await run(applyKeep('2d'), 'none'), /nobody has answered.*done$/s);
-    assert.match(
-      await run([...applyKeep('2d'), '--purge'], 'none'),
-      /what it has given up during the last day.*failed$/s,
-    );
+  it('change nothing if the prompt gets no reply', async () => {
+    assert.match(await run(applyKeep('2d'), 'none'), /nobody has answered; give --yes.*failed$/s);
+    assert.match(await run([...applyKeep('2d'), '--purge'], 'none'), /older than 2d; this cannot be undone.*failed$/s);
   });
 
   it('do not prompt before a deleted rule is applied again', async () => {

@@ -12,8 +12,7 @@ const promptTimeoutMs = 30_000;
  * sends the change as a dry run, and prompts if that would delete data. Resolves with the input for the real commit,
  * which `toInput` builds.
  *
- * Declining rejects with `cancelled`. Without a reply the command continues, unless it is a purge, which cannot be
- * undone.
+ * Rejects with `cancelled` if the user declines or does not reply.
  */
 export async function confirmLosses<Input>(
   { terminal, json }: GuestCommandRuntime,
@@ -27,10 +26,9 @@ export async function confirmLosses<Input>(
   const changesWithLosses = changes.filter(({ deletes }) => deletes !== undefined);
   for (const line of changesWithLosses.flatMap((change) => changeToLines(change, true))) terminal.note(line);
   if (changesWithLosses.length === 0) return toInput(options);
-  const continuesOnTimeout = options.purge !== true;
-  const prompt = `Delete this data? Without an answer in ${promptTimeoutMs / 1000} s, the command ${continuesOnTimeout ? 'continues' : 'ends'}.`;
+  const prompt = `Delete this data? Without an answer in ${promptTimeoutMs / 1000} s, the command ends.`;
   const reply = await terminal.confirm(prompt, promptTimeoutMs);
-  if (reply === undefined) terminal.note('nobody has answered');
-  if (reply ?? continuesOnTimeout) return toInput(options);
+  if (reply === true) return toInput(options);
+  if (reply === undefined) terminal.note('nobody has answered; give --yes to delete without a prompt');
   throw new ClusterError('cancelled', 'nothing was changed');
 }
