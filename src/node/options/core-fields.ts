@@ -218,7 +218,7 @@ export const memberFields = fields({
   /**
    * Authenticates RSocket clients that are not scalebus nodes. It receives the `metadata`, `data`, `dataMime`,
    * `metadataMime`, `remote` and `certificate` of their SETUP, and returns `{ account }`, or `undefined` to refuse. A
-   * client for which it returns only a name may call every service, including the built-in ones.
+   * client for which it returns only a name may call the services of your program, but no built-in one.
    * @defaultValue all of them are refused
    */
   authenticate: callback<RsocketAuthenticator | RsocketAccountAuthenticator>(),

@@ -33,7 +33,7 @@ const table: Readonly<Record<string, Way | string>> = {
   browser: browserWay,
   edge: edgeWay,
   'RSocket client with an account': rsocketWay,
-  'RSocket client with only a name': 'the hook trusts it like a node; see foreign-accounts.test.ts',
+  'RSocket client with only a name': 'it has no permissions to vary; see foreign-accounts.test.ts',
   ...withPrefix('broker login', mqttWays),
   'MQTT gateway': gatewayWay,
   ...withPrefix('listener', listenerWays),

@@ -210,12 +210,12 @@ describe('our client and other RSocket servers', () => {
     node.rpc.register(echo, { say: (text, { headers, caller }) => (seen.push({ ...headers }, caller), text) });
     server = await connectRsocket({ address: node.address, codec: 'msgpack' });
     assert.equal(await server.client(echo).say('hi', { headers: { tenant: 'north' } }), 'hi');
-    assert.deepEqual(seen, [{ tenant: 'north' }, 'a client']);
+    assert.deepEqual(seen, [{ tenant: 'north', 'scalebus-user': 'a client' }, 'a client']);
     await server.stop();
     await node.stop();
   });
 
-  it('may call system services when authenticated by name only, but not with an account', async () => {
+  it('may call no system service, with a name or with an account', async () => {
     const accounts = { all: { key: 'a key that is long enough', call: ['*'] } };
     const system = defineService('scalebus.node', { version: '1.0.0', methods: { host: call() } });
     const outcomes: unknown[] = [];
@@ -227,7 +227,7 @@ describe('our client and other RSocket servers', () => {
       outcomes.push(outcome.status === 'fulfilled' ? 'answered' : ClusterError.from(outcome.reason, 'internal').code);
       await Promise.all([client.stop(), node.stop()]);
     }
-    assert.deepEqual(outcomes, ['answered', 'unauthorized']);
+    assert.deepEqual(outcomes, ['unauthorized', 'unauthorized']);
   });
 
   it('reports in pending and later calls why the server refused the connection', async () => {

@@ -133,7 +133,10 @@ describe('an RSocket client at a node without the service and without a console'
     for (const login of [simple('root'), bearer((await createToken({})).token)]) {
       assert.equal(await ask(await connect(login), 'shop.who'), '["root",{"order":"7","scalebus-user":"root"}]');
     }
-    assert.equal(await ask(await connect(emptyBytes, 'c'), 'shop/default/who'), '["trusted",{"order":"7"}]');
+    assert.equal(
+      await ask(await connect(emptyBytes, 'c'), 'shop/default/who'),
+      '["trusted",{"order":"7","scalebus-user":"trusted"}]',
+    );
   });
 
   it('makes a call of depth 1, although it is forwarded', async () => {

@@ -14,7 +14,13 @@ import {
   streamErrorCodes,
   type StreamSink,
 } from '../../link/api.ts';
-import { callerHeader, isSystemService, userHeader, viaHeader } from '../../access/system-names.ts';
+import {
+  callerHeader,
+  isSystemService,
+  userHeader,
+  viaHeader,
+  withoutSystemHeaders,
+} from '../../access/system-names.ts';
 import type { MethodKind } from '../api.ts';
 import type { CallHead, Route, RoutedHead } from '../call-metadata.ts';
 import { readCompositeMetadata } from '../composite-metadata.ts';
@@ -193,13 +199,17 @@ export class RpcServer {
   #acceptForeignRequest(incoming: IncomingStream, metadata: AdaptingRequest): StreamSink {
     const { stream, interaction } = incoming;
     const request = this.#toForeignCall(stream.link, metadata);
-    const { account } = stream.link.peer;
+    const { account, name } = stream.link.peer;
     if (account !== undefined) return this.#acceptForAccount(incoming, request, account);
-    const method = this.#findForForeignClient(request, methodKindByInteraction[interaction]);
+    // The built-in services trust their callers like members.
+    const method = isSystemService(request.route.service)
+      ? new ClusterError('unauthorized', `${name} may not call ${request.route.service}`)
+      : this.#findForForeignClient(request, methodKindByInteraction[interaction]);
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : request.codec;
     if (codec === undefined) return this.#refuse(stream, this.#unknownType(request.dataType));
-    return this.#startCall(incoming, method, request, codec);
+    const headers = { ...withoutSystemHeaders(request.headers ?? {}, 'client'), [userHeader]: name };
+    return this.#startCall(incoming, method, { ...request, headers }, codec);
   }
 
   /**

@@ -87,10 +87,10 @@ describe('an RSocket client of another library', () => {
     return texts.join();
   }
 
-  it('is trusted like a guest if the hook returns only a name, even that of an account', async () => {
+  it('calls the services of programs if the hook returns only a name, but no system service, and as nobody else', async () => {
     const link = await connect('viewer');
-    assert.equal(await ask(link, 'shop/who'), '["viewer",{"scalebus-user":"root","order":"7"}]');
-    assert.equal(await ask(link, 'scalebus.stream-access/list'), '[]');
+    assert.equal(await ask(link, 'shop/who'), '["viewer",{"order":"7","scalebus-user":"viewer"}]');
+    assert.match(await ask(link, 'scalebus.stream-access/list'), /"unauthorized"/);
   });
 
   it('calls as its account, and can use neither system services nor system headers', async () => {
