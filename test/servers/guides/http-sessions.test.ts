@@ -139,7 +139,7 @@ describe('the commands of the guide to security', function guide() {
   });
 
   it('restrict the client of a listener to the device that its certificate names', async () => {
-    const node = await reader.node('scalebus node --registry --data data');
+    await reader.node('scalebus node --registry --data data');
     copyFileSync(fixture('node-a'), 'server.pem');
     copyFileSync(fixture('node-a-key'), 'server.key');
     await reader.type(`cat '${fixture('boiler')}' '${fixture('cluster-ca')}' > devices-ca.pem`);
@@ -158,18 +158,11 @@ describe('the commands of the guide to security', function guide() {
     await send('boiler', 'b1', 'certified');
     await untilPrinted(listener, /^\/device\/boiler\/certified\//m);
     assert.doesNotMatch(listener.text(), /\/b[12]\//);
-    assert.doesNotMatch(node.text(), /may speak for every device/);
     await reader.repeat('scalebus device ls', /boiler\/certified/);
     await reader.type('scalebus device rm boiler/certified');
     const later = await reader.listen("scalebus sub '/device/*/*/message/**'");
     await send('boiler', 'certified');
     await untilPrinted(later, /^\/device\/boiler\/certified\//m);
-
-    await reader.save('listener.yaml', reader.block('listener.yaml').replace('authenticate: certificate', ''));
-    await reader.type('scalebus apply -f listener.yaml --wait');
-    await untilPrinted(node, /each certificate may speak for every device/);
-    await send('node-b', 'b3');
-    await untilPrinted(listener, /^\/device\/boiler\/b3\//m);
   });
 
   it('read the password of an account from a file, and store only its hash', async () => {

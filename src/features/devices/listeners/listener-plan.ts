@@ -73,7 +73,7 @@ export function planListener(rawOptions: DeviceListenerOptions): ListenerPlan {
   });
   // Only validates the name.
   if (options.device !== undefined) toDevice('option device', options.device);
-  const plan = { options, ...endpoint, ...planProtocolAndTransport(kind, options) };
+  const plan = withCertificateLogin({ options, ...endpoint, ...planProtocolAndTransport(kind, options) });
   checkAuthentication(plan);
   if (options.listen !== undefined) checkExposure(plan);
   return plan;
@@ -205,10 +205,11 @@ function checkAuthentication({ options, protocol, scheme, transport: { kind } }:
       `option protocol: needsLogin is for connections, which devices do not have with ${scheme}://`,
     );
   }
-  if (options.authenticate === 'certificate' && (kind === 'modems' || !demandsCertificates(options))) {
-    const remedy =
-      kind === 'modems' ? 'give a function for modems' : 'certificate needs tls with a ca, and without mutual: false';
-    throw new ClusterError('invalid-options', `option authenticate: ${remedy}`);
+  if (options.authenticate === 'certificate' && !demandsCertificates(options)) {
+    throw new ClusterError(
+      'invalid-options',
+      'option authenticate: certificate needs tls with a ca, and without mutual: false',
+    );
   }
   const needsPassword = options.authenticate === 'directory' || options.authenticate === 'tokens';
   if (needsPassword && ['tcp', 'udp', 'modems'].includes(kind)) {
@@ -224,13 +225,14 @@ function demandsCertificates({ tls }: ListenerSettings): boolean {
 }
 
 /**
- * Whether the listener demands a client certificate but does not map it to a device, so that any certificate of the CA
- * may send for any device. False if the operator has accepted that with `insecure`.
+ * Confines each client to the device in its certificate, if nothing else says who it is. Otherwise any certificate of
+ * the CA could send for any device.
  */
-export function trustsAllCertificates({ options, transport }: ListenerPlan): boolean {
-  const { listen, authenticate, insecure } = options;
-  const isUnchecked = listen !== undefined && authenticate === undefined && insecure !== true;
-  return isUnchecked && transport.kind !== 'modems' && demandsCertificates(options);
+function withCertificateLogin(plan: ListenerPlan): ListenerPlan {
+  const { options, protocol } = plan;
+  const isUnchecked = options.authenticate === undefined && options.insecure !== true && protocol.needsLogin !== true;
+  const isNeeded = isUnchecked && options.listen !== undefined && demandsCertificates(options);
+  return isNeeded ? { ...plan, options: { ...options, authenticate: 'certificate' } } : plan;
 }
 
 /**
@@ -239,9 +241,8 @@ export function trustsAllCertificates({ options, transport }: ListenerPlan): boo
  */
 export function needsSecrets({ options, address }: ListenerPlan): boolean {
   const { listen, authenticate, insecure } = options;
-  const checksClients = authenticate !== undefined || demandsCertificates(options);
   const isExposed = (options.proxyProtocol ?? options.trustedProxies) !== undefined || !isLoopbackHost(address.host);
-  return listen !== undefined && !checksClients && insecure !== true && isExposed;
+  return listen !== undefined && authenticate === undefined && insecure !== true && isExposed;
 }
 
 /** Throws if a listening socket lacks its TLS certificate, or is reachable from other machines without any login. */

@@ -6,8 +6,8 @@ import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/
 import type { HostNode } from '../../../host/host-node.ts';
 import { createGateway, type NodeGateway } from '../api/gateway.ts';
 import { createComponent } from './create-component.ts';
-import { defaultLimits, type ListenerPlan, needsSecrets, trustsAllCertificates } from './listener-plan.ts';
-import { admitCertificate } from './admit-certificate.ts';
+import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.ts';
+import { admitCertificate, admitModem } from './admit-certificate.ts';
 import { ListenerSockets } from './listener-sockets.ts';
 import { devicesOf } from '../api/directory.ts';
 import { gatewayLimits } from '../api/gateway-options.ts';
@@ -63,13 +63,6 @@ export async function openDeviceListener(
   } catch (error) {
     connections.stop();
     throw error;
-  }
-  if (trustsAllCertificates(plan) && plan.protocol.needsLogin !== true) {
-    const remedy = 'give it authenticate: certificate, or insecure: true if all clients are gateways that you trust';
-    node.parts.logger.warn('at a listener, each certificate may speak for every device', {
-      listen: plan.options.listen,
-      todo: remedy,
-    });
   }
   return {
     gateway,
@@ -131,7 +124,8 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     isJson: protocol.isJson === true,
     findRoute: protocol.findRoute && guardRoutes(node, protocol),
     // `limitGuesses` rate-limits failed logins, against password guessing.
-    authenticate: authenticate && limitGuesses(guessesOf(node), 'devices', createAuthenticator(node, authenticate)),
+    authenticate:
+      authenticate && limitGuesses(guessesOf(node), 'devices', createAuthenticator(node, authenticate, transport)),
   };
 }
 
@@ -139,7 +133,11 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
 function createAuthenticator(
   node: HostNode,
   method: Authenticate | 'directory' | 'tokens' | 'certificate',
+  transport: ListenerPlan['transport'],
 ): Authenticate {
+  if (method === 'certificate' && transport.kind === 'modems') {
+    return (attempt) => admitModem(transport.polls.modems, attempt);
+  }
   if (method === 'certificate') return refuseRevoked(node, admitCertificate);
   const login = openDeviceLogin(node, typeof method === 'string' ? devicesOf(node).authenticate : method);
   if (method !== 'tokens') return login;
@@ -167,7 +165,8 @@ function checkSecrets(decoded: Decoded, plan: ListenerPlan): Decoded {
   if ('fault' in decoded) return decoded;
   const isUnproven = 'kind' in decoded ? isLoginWithoutSecret(decoded) : decoded.some(isLoginWithoutSecret);
   if (!isUnproven || !needsSecrets(plan)) return decoded;
-  const why = 'beyond loopback a login needs secret or verify; or give the listener tls with a ca, or insecure: true';
+  const why =
+    'beyond loopback a login needs secret or verify; or give the listener authenticate: certificate, or insecure: true';
   return { fault: 'payload-invalid', why };
 }
 

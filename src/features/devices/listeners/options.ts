@@ -67,6 +67,7 @@ const listenFields = {
    * How clients authenticate. `directory` expects `product/id` and the device's password. `tokens` also accepts the
    * device's `accessToken` as a password without a user name. `certificate` identifies the device by its client
    * certificate.
+   * @defaultValue `certificate` if `tls.ca` requires one, unless the protocol has a login or `insecure` is true
    */
   authenticate: either([choice(['directory', 'tokens', 'certificate']), callback<Authenticate>()], {
     expected: "'certificate', 'directory', 'tokens' or a function",

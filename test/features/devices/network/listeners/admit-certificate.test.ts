@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../../src/base/errors.ts';
 import type { ConnectAttempt } from '../../../../../src/features/devices/api/device.ts';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
-import { admitCertificate } from '../../../../../src/features/devices/listeners/admit-certificate.ts';
+import { admitCertificate, admitModem } from '../../../../../src/features/devices/listeners/admit-certificate.ts';
 import { Site } from './site.ts';
 
 describe('the certificate login of a device', () => {
@@ -16,6 +16,19 @@ describe('the certificate login of a device', () => {
       [userOf('boiler/b1', 'boiler/b2'), userOf('Boiler 1', 'spiffe://plant/b1', 'boiler/b2'), userOf('Boiler 1')],
       ['boiler/b1', 'boiler/b2', 'refused'],
     );
+  });
+
+  it('admits a modem only for the greeting that its certificate names, directly or by a unit', () => {
+    const modems = ['m1', 'm2'].map((name) => ({
+      name,
+      greeting: new Uint8Array(),
+      units: [{ unit: 1, device: { product: 'meter', id: name } }],
+    }));
+    const attempt = { clientId: 'm1', user: 'm1', password: undefined, remote: '127.0.0.1:1' };
+    const kinds = ['m1', 'meter/m1', 'm2', 'meter/m2'].map(
+      (name) => admitModem(modems, { ...attempt, certificate: { authorized: true, names: [name] } }).kind,
+    );
+    assert.deepEqual(kinds, ['admitted', 'admitted', 'refused', 'refused']);
   });
 
   it('lets the device carry the messages of its children', async () => {

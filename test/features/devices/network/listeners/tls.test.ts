@@ -8,6 +8,8 @@ import { WebSocket } from 'ws';
 import { until } from '../../../../../bench/harness/clock.ts';
 import { readField } from '../../../../../src/base/errors.ts';
 import { type ClusterNode, createNode, startListener } from '../../../../../src/index.ts';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { needsSecrets, planListener } from '../../../../../src/features/devices/listeners/listener-plan.ts';
 
 const pathOf = (name: string): string =>
   fileURLToPath(new URL(`../../../../fixtures/tls/${name}.pem`, import.meta.url));
@@ -35,7 +37,7 @@ describe('listeners with TLS', function suite() {
 
   it('require client certificates, and rotate their own while devices stay connected', async () => {
     const listen = 'tls://127.0.0.1:0';
-    const listener = await startListener(node, { listen, tls });
+    const listener = await startListener(node, { listen, tls, insecure: true });
     const place = { host: '127.0.0.1', port: Number(listener.address.split(':')[1]) };
     const stranger = connect({ ...place, ...identity('stranger') }).end('p/stranger/report {}\n');
     await Promise.allSettled([once(stranger.resume(), 'close')]);
@@ -44,7 +46,7 @@ describe('listeners with TLS', function suite() {
     await assert.rejects(listener.update({ listen, tls: { ...tls, key: pem('node-b-key') } }), {
       code: 'invalid-options',
     });
-    await listener.update({ listen, tls: identity('node-b') });
+    await listener.update({ listen, tls: identity('node-b'), insecure: true });
     const later = connect({ ...place, ...identity('node-b'), servername: 'node-b' });
     device.end('p/early/report {}\n');
     later.end('p/later/report {}\n');
@@ -52,15 +54,36 @@ describe('listeners with TLS', function suite() {
     assert.equal(devices.has('stranger'), false);
   });
 
+  it('let a certificate act only as its own device, without any option', async () => {
+    const own = { ...identity('boiler'), ca: tls.ca };
+    const { address } = await startListener(node, {
+      listen: 'tls://127.0.0.1:0',
+      tls: { ...tls, ca: own.cert + tls.ca },
+    });
+    const place = { host: '127.0.0.1', port: Number(address.split(':')[1]) };
+    const nameless = connect({ ...place, ...identity('node-b') }).end('boiler/nameless/report {}\n');
+    await Promise.allSettled([once(nameless.resume(), 'close')]);
+    connect({ ...place, ...own }).end('boiler/other/report {}\nboiler/certified/report {}\n');
+    await heard('certified');
+    assert.deepEqual([devices.has('nameless'), devices.has('other')], [false, false]);
+  });
+
+  it('refuse a login without a secret if its certificate is not checked for the device', () => {
+    const protocol = defineDeviceProtocol({ frame: { delimiter: '\n' }, needsLogin: true, decode: () => undefined });
+    const options = { listen: 'tls://0.0.0.0:0', tls, protocol };
+    assert.equal(needsSecrets(planListener(options)), true);
+    assert.equal(needsSecrets(planListener({ ...options, authenticate: 'certificate' })), false);
+  });
+
   it('serve HTTPS and secure WebSocket @slow', async () => {
-    const https = await startListener(node, { listen: 'https://127.0.0.1:0', tls });
+    const https = await startListener(node, { listen: 'https://127.0.0.1:0', tls, insecure: true });
     await once(
       request(`https://${https.address}/p/https/report`, { method: 'POST', agent: false, ...identity('node-b') }).end(
         '{}',
       ),
       'response',
     );
-    const wss = await startListener(node, { listen: 'wss://127.0.0.1:0', tls });
+    const wss = await startListener(node, { listen: 'wss://127.0.0.1:0', tls, insecure: true });
     const socket = new WebSocket(`wss://${wss.address}`, identity('node-b'));
     await once(socket, 'open');
     socket.send('p/wss/report {}');
