@@ -74,7 +74,6 @@ spec:
             - { name: SCALEBUS_SEEDS, value: 'dns:scalebus-nodes:7700' }
             - name: SCALEBUS_REGISTRY
               value: scalebus-0.scalebus-nodes:7700,scalebus-1.scalebus-nodes:7700,scalebus-2.scalebus-nodes:7700
-            - { name: SCALEBUS_EXPRESSION_STEPS_MAX, value: '2000000' }
             - { name: SCALEBUS_KEY, valueFrom: { secretKeyRef: { name: scalebus, key: key } } }
             - name: SCALEBUS_ACCEPTED_KEY
               valueFrom: { secretKeyRef: { name: scalebus, key: accepted-key, optional: true } }

@@ -34,8 +34,7 @@ ipv6: false
 
 # Further fields of the config file of each node. The variables of the pod win over them.
 # mqttBroker.listen adds listeners. One on the chart's MQTT port replaces the chart's listener.
-config:
-  resources: { expressionStepsMax: 2000000 }
+config: {}
 
 # Further variables of each node, as in a container.
 env: []

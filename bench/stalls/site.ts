@@ -102,7 +102,6 @@ function createOwnNode({ name, data, key, hasProgram, fileBytes, seeds }: SitePl
     registry: seeds.length === 0,
     data,
     logger: false,
-    resources: { expressionStepsMax: 2_000_000 },
     accounts,
     ...(fileBytes !== undefined && { files: { listen: '127.0.0.1:0' } }),
     ...(hasProgram && { authenticate: async () => ({ account: 'admin' }) }),

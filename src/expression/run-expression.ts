@@ -84,7 +84,7 @@ export function runWithPauses(
   message: RuleMessage,
   clock: WallClock,
 ): Sliced<unknown> {
-  const sliced = { ...expression, meter: new WorkMeter() };
+  const sliced = { ...expression, meter: new WorkMeter(), isUnlimited: true };
   return runInSlices(sliced, new SlicedEvaluation(sliced, Infinity), message, clock);
 }
 
@@ -111,7 +111,7 @@ function* finishInSlices(
 
 /** The counterpart of `runInCelJs` for a sliced evaluation. */
 function* runInSlices(
-  { text, meter }: SlicedExpression,
+  { text, isUnlimited = false }: SlicedExpression,
   evaluation: SlicedEvaluation,
   message: RuleMessage,
   clock: WallClock,
@@ -128,12 +128,10 @@ function* runInSlices(
   } catch (error) {
     yield;
     // Search for unreadable values and retry, as `runInCelJs` does. There is no retry if the evaluation has failed at
-    // a limit. If the search itself needs more steps than are allowed without a pause, a hard limit (`isHard`) prevents
-    // it, and a soft limit only causes a warning.
-    const isSearchTooLong =
-      evaluation.refusal === undefined && countSearch(message, evaluation.capacity) > evaluation.capacity;
-    if (isSearchTooLong && !meter.isHard) meter.warn?.();
-    const maySearch = evaluation.refusal === undefined && !(isSearchTooLong && meter.isHard);
+    // a limit, or if the search itself needs more steps than are allowed without a pause.
+    const maySearch =
+      evaluation.refusal === undefined &&
+      (isUnlimited || countSearch(message, evaluation.capacity) <= evaluation.capacity);
     yield;
     const readable = maySearch ? toReadableMessage(message) : message;
     if (readable === message) throw toFailure(text, error, message.value);

@@ -28,12 +28,14 @@ export interface SlicedExpression {
   readonly text: string;
   /**
    * `stepsMax` is the work that is allowed without a pause. The size of a slice and the limit for all slices together
-   * are derived from it. Exceeding a limit fails the evaluation only if `isHard` is true.
+   * are derived from it.
    */
-  readonly meter: Pick<WorkMeter, 'stepsMax' | 'isHard' | 'warn'>;
+  readonly meter: Pick<WorkMeter, 'stepsMax'>;
+  /** If true, `stepsMax` only determines the size of a slice. */
+  readonly isUnlimited?: boolean;
 }
 
-/** With a hard limit, an evaluation fails after `stepsMax` times this factor. */
+/** An evaluation fails after `stepsMax` times this factor. */
 const totalStepsFactor = 100;
 /** A slice has `stepsMax` divided by this many steps. */
 const slicesInStepsMax = 20;
@@ -129,10 +131,8 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   pay(steps: number): void {
-    if (steps > this.capacity) {
-      const { meter } = this.#expression;
-      if (meter.isHard) this.#failAtLimit(`more than ${this.capacity} steps for one function, operator or result`);
-      meter.warn?.();
+    if (steps > this.capacity && this.#expression.isUnlimited !== true) {
+      this.#failAtLimit(`more than ${this.capacity} steps for one function, operator or result`);
     }
     this.#usedSteps += steps;
     this.#lastCost = steps;
@@ -156,8 +156,8 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   *#runIn(environment: Environment, context: Record<string, unknown>): Sliced<unknown> {
-    const { text, meter } = this.#expression;
-    const totalMax = meter.isHard ? meter.stepsMax * totalStepsFactor : Infinity;
+    const { text, meter, isUnlimited = false } = this.#expression;
+    const totalMax = isUnlimited ? Infinity : meter.stepsMax * totalStepsFactor;
     const parsed = parseWith(environment, text, undefined, (root) => this.#prepare(root));
     for (;;) {
       this.#sliceEnd = undefined;

@@ -5,8 +5,8 @@ import type { Sliced } from '../base/time/slices.ts';
 export interface StepCounter {
   /**
    * The number of steps at which a function that estimates a cost may stop counting, because the cost is then too high
-   * anyway. It is always finite, even if a soft limit lets the evaluation continue. A value that refers to the same
-   * object many times counts it each time, so an unbounded count could itself block the event loop.
+   * anyway. It is always finite: a value that refers to the same object many times counts it each time, so an
+   * unbounded count could itself block the event loop.
    */
   readonly capacity: number;
   /** Charges for work that cannot pause, before the work is done. Throws if it must not be done now. */
@@ -27,11 +27,8 @@ export interface UnfinishedEvaluation {
 /** Results of `UnfinishedEvaluation.finish`, by expression. */
 export type FinishedResults = ReadonlyMap<object, () => unknown>;
 
-/**
- * The default of `stepsMax` if `expressionStepsMax` is not set. More work than this without a pause only causes a
- * warning.
- */
-export const warningStepsMax = 2_000_000;
+/** The default of `expressionStepsMax`. It keeps a turn of the event loop below 100 ms. */
+const defaultStepsMax = 2_000_000;
 
 /** Thrown to interrupt an evaluation. It is created once, because capturing a stack is slow. */
 export const halt = new ClusterError('too-large', 'the expression goes on in slices');
@@ -52,28 +49,23 @@ export const halt = new ClusterError('too-large', 'the expression goes on in sli
 export class WorkMeter implements StepCounter {
   /** Maximum number of steps without a pause. */
   readonly stepsMax: number;
-  /** True if exceeding `stepsMax` fails the evaluation. Otherwise `warn` is called and it continues. */
-  readonly isHard: boolean;
-  /** Called when a soft limit is exceeded. Set by the runner of the rule. */
-  warn: (() => void) | undefined = undefined;
   /** Steps used in the current span. */
   usedSteps = 0;
   /** The first evaluation that ran out of steps since `openRepeatable`. */
   unfinished: UnfinishedEvaluation | undefined = undefined;
   /** Results from earlier attempts at the repeatable work. Their expressions are not evaluated again. */
   finishedResults: FinishedResults | undefined = undefined;
-  /** Steps allowed in the current span. `Infinity` after a soft limit was exceeded. */
+  /** Steps allowed in the current span. */
   #limit: number;
   #spanKind: 'one' | 'shared' | 'repeatable' = 'one';
 
-  constructor(stepsMax?: number) {
-    this.stepsMax = stepsMax ?? warningStepsMax;
-    this.isHard = stepsMax !== undefined;
+  constructor(stepsMax: number = defaultStepsMax) {
+    this.stepsMax = stepsMax;
     this.#limit = this.stepsMax;
   }
 
   get capacity(): number {
-    return Math.min(this.#limit - this.usedSteps, this.stepsMax);
+    return this.#limit - this.usedSteps;
   }
 
   /** True once the limit is exceeded. CEL can catch an error, so every later step throws again. */
@@ -82,10 +74,7 @@ export class WorkMeter implements StepCounter {
   }
 
   pay(steps: number): void {
-    if ((this.usedSteps += steps) <= this.#limit) return;
-    if (this.isHard || this.#spanKind === 'repeatable') throw halt;
-    this.#limit = Infinity;
-    this.warn?.();
+    if ((this.usedSteps += steps) > this.#limit) throw halt;
   }
 
   /** Begins a `shared` span, for work that can neither pause nor be repeated. */

@@ -125,24 +125,20 @@ describe('an evaluation in slices', () => {
     });
   }
 
-  it('has no step limit unless one is set, and warns of a long call', () => {
-    let warnings = 0;
-    const meter = Object.assign(new WorkMeter(), { warn: () => void (warnings += 1) });
+  it('has a step limit by default', () => {
+    const meter = new WorkMeter();
     // Each search is priced as if it passed the whole list, and ends at its first item.
     const many = 'value.short.all(x, 0.0 in value.long)';
     const lists = { short: numbers(5000), long: numbers(100_000) };
-    assert.deepEqual([inSlices(many, lists, meter).outcome, warnings], [{ value: true }, 0]);
-    assert.match(JSON.stringify(inSlices(many, lists, 2_000_000).outcome), /more than 200000000 steps/);
+    assert.match(JSON.stringify(inSlices(many, lists, meter).outcome), /more than 200000000 steps/);
     const text = 'a'.repeat(600_000);
-    assert.deepEqual([inSlices('value.matches("^a")', text, meter).outcome, warnings], [{ value: true }, 1]);
-    for (const expected of [2, 3]) {
-      assert.deepEqual([compile('value.matches("^a")', meter)(text), warnings], [true, expected]);
-    }
+    assert.match(JSON.stringify(inSlices('value.matches("^a")', text, meter).outcome), /more than 2000000 steps/);
+    assert.throws(() => compile('value.matches("^a")', meter)(text), { code: 'too-large' });
   });
 
-  it('terminates on deeply shared references, even without a limit', () => {
+  it('terminates on deeply shared references', () => {
     const [pair, triple] = [doubled('1', '[x, x]', 40), doubled('1', '[x, x, x]', 40)];
-    assert.equal(compile(`${pair} == ${triple}`, new WorkMeter())(1), false);
+    assert.throws(() => compile(`${pair} == ${triple}`, new WorkMeter())(1), { code: 'too-large' });
   });
 
   it('counts the memory that it holds, and not its garbage', () => {

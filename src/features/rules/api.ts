@@ -194,8 +194,7 @@ export interface RuleExtensions {
   /**
    * Maximum number of evaluation steps that a rule's expressions may take without yielding to the event loop. An
    * evaluation that yields may take 100 times as many in total. An event that exceeds either limit fails with
-   * `too-large`. A limit of 2,000,000 is meant to keep each event loop turn below 100 ms. By default there is no limit,
-   * and the rule warns above 2,000,000.
+   * `too-large`. The default of 2,000,000 is meant to keep each event loop turn below 100 ms.
    */
   readonly expressionStepsMax?: number | undefined;
 }

@@ -349,7 +349,7 @@ export const totalFields = fields(
     ),
     /** Groups the totals by this device label. Each label value becomes a key. @defaultValue one key, `all` */
     byLabel: text({ expected: 'the name of a label, such as site' }),
-    /** Values older than this are ignored. @defaultValue no limit */
+    /** Values older than this are ignored. @defaultValue 2d */
     maxAge: time('the age up to which a value counts, such as 15m'),
     /** The interval between totals. */
     every: duration({

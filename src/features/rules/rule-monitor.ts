@@ -139,7 +139,6 @@ export class RuleMonitor {
   #hasEvaluated = false;
   #isStopped = false;
   #hasLoggedStack = false;
-  #longWorkLog: LimitedLog | undefined;
   readonly #deps: MonitorDeps;
   readonly #quota: TenantQuota | undefined;
 
@@ -467,16 +466,6 @@ export class RuleMonitor {
     if (readField(error, 'code') !== 'overloaded') return;
     const remedy = this.#quota === undefined ? remedies.latest : remedies.tenant;
     this.warnIfFull(topic, createFullError('has no memory left for latest values', remedy));
-  }
-
-  /** Warns that an evaluation that cannot yield has exceeded this number of steps. The evaluation continues. */
-  warnOfLongWork(steps: number): void {
-    const { clock, logger } = this.#deps;
-    this.#longWorkLog ??= new LimitedLog(logger, clock, 1);
-    this.#longWorkLog.warn(
-      'a rule holds up the node with work that cannot pause: use smaller values or fewer loops, or set expressionStepsMax to fail such events',
-      { rule: this.#rule, steps },
-    );
   }
 
   /**

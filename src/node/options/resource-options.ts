@@ -19,8 +19,8 @@ export const resourceFields = fields(
     /**
      * Maximum number of evaluation steps that a rule's expressions may take without yielding to the event loop. An
      * evaluation that yields may take 100 times as many in total. An event that exceeds either limit fails with
-     * `too-large`. A limit of 2,000,000 is meant to keep each event loop turn below 100 ms.
-     * @defaultValue no limit, and a warning above 2,000,000
+     * `too-large`. The default is meant to keep each event loop turn below 100 ms.
+     * @defaultValue 2000000
      */
     expressionStepsMax: count({ min: 100_000, variable: 'SCALEBUS_EXPRESSION_STEPS_MAX' }),
     /** The device protocol for gateways whose document does not specify one. @defaultValue JSON */

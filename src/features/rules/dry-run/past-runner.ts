@@ -227,10 +227,8 @@ export class PastRunner {
  * Returns how long before the start of the run the replay must begin. Totals, joins and `latest` need earlier values.
  */
 function findWarmUpMs(rule: CompiledRule): number {
-  if (rule.total !== undefined && rule.total.maxAgeMs < Infinity) return rule.total.maxAgeMs;
-  return rule.total !== undefined || findJoined(rule).length > 0 || rule.attributes.names.includes('latest')
-    ? dayMs
-    : 0;
+  if (rule.total !== undefined) return rule.total.maxAgeMs;
+  return findJoined(rule).length > 0 || rule.attributes.names.includes('latest') ? dayMs : 0;
 }
 
 function parse(patterns: readonly string[]): TopicPattern[] {

@@ -16,7 +16,6 @@ import { finishWithPauses } from '../../../base/time/slices.ts';
 import { createYield } from '../../../base/time/turns.ts';
 import { majorityMs } from '../../../base/time/cautious-time.ts';
 import { shareOfHeap } from '../../../base/heap-table.ts';
-import { warningStepsMax } from '../../../expression/work-meter.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { hostOf } from '../../../host/host-of.ts';
 import { callWire, nodesOf } from '../../../host/operations/call-nodes.ts';
@@ -198,32 +197,20 @@ class ReplayRequest {
         `a rule that fills the past only publishes readings; this one has ${what}`,
       );
     }
-    if (this.#deps.storesReadings && rule.total?.maxAgeMs === Infinity) {
-      // Without `maxAge`, a total includes the last value of each device, however old it is. The replay does not know
-      // the values from before its time range, so it would overwrite correct totals with wrong ones.
-      throw new ClusterError(
-        'invalid-options',
-        'a total needs maxAge to fill the past, because the run cannot know older values',
-      );
-    }
     return rule;
   }
 
-  /**
-   * Compiles the edited or the stored rule. The work of each expression is capped (`expressionStepsMax`), because a
-   * replay cannot yield to the event loop while it processes one event.
-   */
+  /** Compiles the edited or the stored rule. */
   #compile(yaml: string, isEdited: boolean): Promise<CompileResult> {
     const { node, served, withSources } = this.#deps;
     return withSources(yaml, async (sources) => {
       if (isEdited) this.#tenant ??= findNamedTenant(sources[0]?.text ?? '', this.#request.rule);
       const tenant = this.#tenant;
       const warnings: string[] = [];
-      const { findModel, steps = {}, expressionStepsMax = warningStepsMax } = served.language;
+      const { findModel, steps = {} } = served.language;
       const language: RuleLanguage = {
         ...served.language,
         tenant,
-        expressionStepsMax,
         steps: Object.fromEntries(
           Object.entries(withoutEffects(steps, () => undefined)).map(([name, step]) => [name, toPassThrough(step)]),
         ),

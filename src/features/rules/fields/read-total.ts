@@ -41,7 +41,7 @@ export function readTotal(rule: RuleMap, from: readonly string[]): TotalPlan | u
       needsNumber: results.some((one) => one.path === path && one.kind !== 'count'),
     })),
     results: results.map(({ name, kind, path }) => ({ name, kind, index: paths.indexOf(path) })),
-    maxAgeMs: fields.get('maxAge') ?? Infinity,
+    maxAgeMs: fields.get('maxAge') ?? defaultMaxAgeMs,
     everyMs: fields.get('every'),
   };
 }
@@ -59,3 +59,6 @@ function readResult(
   if (/^(?:value\.properties|latest)\./.test(path)) fields.required(kind).refuse(totalExpected, 'an expression');
   return { name, kind, path };
 }
+
+/** Long enough for a device that reports once a day, and is late. */
+const defaultMaxAgeMs = 2 * 86_400_000;

@@ -74,10 +74,7 @@ export class EventGate {
 
   /** Switches the scheduler to the meter of this version of the rule, and returns the scheduler. */
   use({ meter }: { readonly meter: WorkMeter | undefined }): RuleScheduler {
-    const ruleMeter = must(meter, 'the meter of a rule');
-    const { monitor } = this.#deps;
-    ruleMeter.warn = () => monitor.warnOfLongWork(ruleMeter.stepsMax);
-    this.scheduler.meter = ruleMeter;
+    this.scheduler.meter = must(meter, 'the meter of a rule');
     return this.scheduler;
   }
 

@@ -146,17 +146,11 @@ describe("long work in an operator's rule", () => {
     assert.match(stats().lastError?.message ?? '', /more than 5000 steps without a pause/);
   });
 
-  it('raises an alarm that needs very many steps if no limit is set, and warns once a minute', async () => {
+  it('fails an event that needs very many steps without any option, and goes on', async () => {
     const rule = await LocalRule.start(`${head}alarm: { raise: 'value.matches("^a")' }`);
-    const text = 'a'.repeat(600_000);
-    for (const device of ['a', 'b']) rule.send(device, text);
-    assert.deepEqual(await rule.changes(60_000), ['a raised', 'b raised']);
-    rule.send('c', text);
-    assert.deepEqual(await rule.changes(10), ['c raised']);
-    assert.deepEqual(
-      rule.warnings.map((queue) => queue.includes('expressionStepsMax')),
-      [true, true],
-    );
+    rule.send('a', 'a'.repeat(600_000));
+    rule.send('b', 'a');
+    assert.deepEqual(await rule.changes(10), ['b raised']);
   });
 
   it('never repeats a custom step', async () => {

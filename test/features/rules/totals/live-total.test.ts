@@ -55,6 +55,19 @@ async function startMeters() {
 }
 
 describe('a total', () => {
+  it('stops counting a device that is silent for two days, without maxAge', async () => {
+    const text = `${head}total: { every: 1d, properties: { n: { count: w } } }\nselect: value.properties\nto: /out`;
+    const report = (atMs: number, id: string) => ({
+      atMs,
+      topic: topicOf(id),
+      value: { timeMs: atMs, properties: { w: 1 } },
+    });
+    const dayMs = 86_400_000;
+    const reports = [report(1000, 'dead'), report(2000, 'daily'), report(dayMs + 2000, 'daily')];
+    const lines = await outputsOf(text, reports, { waitMs: 2 * dayMs });
+    assert.deepEqual(lines, ['/out {"n":2}', '/out {"n":2}', '/out {"n":1}']);
+  });
+
   it('uses the latest number of each device, until it expires', async () => {
     const results =
       '{ sum: { sum: m.w }, avg: { avg: m.w }, min: { min: m.w }, max: { max: m.w }, n: { count: m.w }, on: { sum: on } }';
