@@ -73,7 +73,6 @@ export function report(device: SimMqttClient): void {
 }
 
 function onAdmitted(device: SimMqttClient): void {
-  // The gateway would take a filter with three levels, such as `cmd/ID/#`, for that of a second device.
   device.subscribe([`cmd/boiler/${device.clientId}/#`], 1);
   report(device);
 }

@@ -50,6 +50,7 @@ describe('devices on the port of an MQTT broker', function devices() {
       const kept = { clientId: 'r1', clean: false, protocolVersion: 4 } as const;
       const first = await real.connect(url, kept);
       await first.subscribeAsync(filter, { qos: 1 });
+      await first.publishAsync('room/r1/report', '{"t":1}', { qos: 1 });
       await first.endAsync();
       const topics = obey(await real.connect(url, kept));
       await (await real.connect(url)).subscribeAsync('+/r1/#');

@@ -12,8 +12,6 @@ registry: [127.0.0.1:7700, 127.0.0.1:7701, 127.0.0.1:7702]
 # The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
 key: !file ../secrets/cluster-key
 dataKeyFile: ../secrets/data-key
-# An event fails if the expressions of a rule would hold up the node.
-resources: { expressionStepsMax: 2000000 }
 
 # The console.
 http: 127.0.0.1:7781
@@ -22,9 +20,6 @@ mqtt: 127.0.0.1:1884
 mqttBroker:
   # A device logs in as product/id with its own password, and can use only its own topics.
   logins: [{ kind: devices }]
-  # It cannot take the client id of another device, or messages of a shared subscription.
-  clientIds: { '*': ['${username}', '${username}:*'] }
-  sharedGroups: { '*': [] }
   quotas: { connectionsMax: 10, sessionsMax: 10 }
 
 load: [../services/boilers.mjs]

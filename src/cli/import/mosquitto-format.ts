@@ -76,7 +76,6 @@ function convert(lines: readonly ConfLine[]): ImportResult {
 /** Broker options for which mosquitto's behaviour differs from our defaults. */
 const mosquittoDefaults = {
   devices: false,
-  p2p: false,
   delayed: false,
   whenFull: 'drop-newest',
   forbiddenWill: 'drop',

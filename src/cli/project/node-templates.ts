@@ -34,8 +34,6 @@ ${cluster}
 # The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
 key: !file ${root}secrets/cluster-key
 dataKeyFile: ${root}secrets/data-key
-# An event fails if the expressions of a rule would hold up the node.
-resources: { expressionStepsMax: 2000000 }
 
 # The console.
 http: 127.0.0.1:${7780 + at}
@@ -44,9 +42,6 @@ mqtt: 127.0.0.1:${1883 + at}
 mqttBroker:
   # A device logs in as product/id with its own password, and can use only its own topics.
   logins: [{ kind: devices }]
-  # It cannot take the client id of another device, or messages of a shared subscription.
-  clientIds: { '*': ['\${username}', '\${username}:*'] }
-  sharedGroups: { '*': [] }
   quotas: { connectionsMax: 10, sessionsMax: 10 }
 
 load: [${root}services/boilers.mjs]

@@ -92,8 +92,6 @@ export interface BrokerCounters {
    * id is taken again and again.
    */
   evicted: number;
-  /** Direct messages on `{parent}/p2p/{clientId}` that the subscribers of their topic did not get. */
-  hidden: number;
   /** Messages of devices with more user properties than an event can carry. */
   headersDropped: number;
 }
@@ -140,7 +138,6 @@ export function createBrokerCounters(): BrokerCounters {
     slotTimeouts: 0,
     unreadable: 0,
     evicted: 0,
-    hidden: 0,
     headersDropped: 0,
   };
 }

@@ -10,7 +10,7 @@ export const brokerMetrics = {
    * `droppedFull`, `droppedExpired`, `droppedTooLarge`, `droppedNotReading`, `droppedRefused`, `retainRefused`,
    * `sessionsExpired`, `wills`, `willsDropped`, `droppedNotConnected`, `droppedNotAllowed`, `clientsLost`,
    * `storedOnOneNode`, `slotRetries`, `slotTimeouts`, `unreadable`, `evicted` (disconnected by a limit, or by a
-   * takeover of its device), `hidden` (a message on `{parent}/p2p/…` whose topic has subscribers), `headersDropped`.
+   * takeover of its device), `headersDropped`.
    */
   events: declareCounter<'event'>('scalebus_mqtt_events_total', 'MQTT broker activity, by event'),
   /** `allow`, `deny`, `ignore`, `failed`. */

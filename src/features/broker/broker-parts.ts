@@ -11,7 +11,6 @@ import { BrokerSessions } from './broker-sessions.ts';
 import { BusRoutes } from './bus-routes.ts';
 import { ClientEvents } from './client-events.ts';
 import { BrokerCluster, type BrokerClusterDeps } from './cluster/broker-cluster.ts';
-import { DirectTopics, type DirectTopicsDeps } from './cluster/direct-topics.ts';
 import { MessageRoutes } from './cluster/message-routes.ts';
 import { Resends } from './cluster/resends.ts';
 import { RetainedCatchUp } from './cluster/retained-catch-up.ts';
@@ -31,7 +30,7 @@ export interface BrokerParts {
 }
 
 interface PartsDeps extends BrokerClusterDeps {
-  readonly bus: BusApi & DirectTopicsDeps['bus'];
+  readonly bus: BusApi;
   readonly logger: Logger;
   /** Publishes a message, and waits until the streams, rules and bridges have stored it. */
   readonly durablePublisher?: DurablePublisher | undefined;
@@ -48,7 +47,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
   // send a packet.
   const cluster: BrokerCluster = new BrokerCluster(deps, {
     chooseMember: (sharedFilter, message, excludedClientId) =>
-      sharedRoutes.choose(sharedFilter, message, [excludedClientId]),
+      sharedRoutes.chooseOther(sharedFilter, message, excludedClientId),
     runJob: (job, isLate) => messageRoutes.runJob(job, isLate),
     onNotice: (notice) => sessions.onNotice(notice),
     connectionsOf: (slot) => sessions.connectionsOf(slot),
@@ -100,10 +99,9 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
         ? messageRoutes.publish(message)
         : resends.mapOutcome(message, messageRoutes.publish(message)),
     passToOtherMember: (sharedFilter, message, triedClientIds) =>
-      void sharedRoutes.route(sharedFilter, message, triedClientIds),
+      void sharedRoutes.passOn(sharedFilter, message, triedClientIds),
   });
   const sharedRoutes = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
-  const direct = new DirectTopics({ bus, clock, reports, routes: cluster.routes, p2p: limits.p2p });
   const messageRoutes = new MessageRoutes({
     ...deps,
     queueQos0: limits.queueQos0,
@@ -112,7 +110,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     shared: sharedRoutes,
     resends,
     events,
-    direct,
+    p2p: limits.p2p,
   });
   // `start` begins to accept the messages that programs publish on the bus. It waits for the cluster, because until
   // then the members of shared subscriptions may be unknown, and would miss those messages.
@@ -149,7 +147,7 @@ function createEvents(
     hasGroups: () => parts().cluster.routes.hasGroups,
     publishShared: (message) => {
       const { cluster, shared } = parts();
-      for (const { text } of cluster.routes.findGroups(message.topic)) void shared.route(text, message, []);
+      for (const group of cluster.routes.findGroups(message.topic)) void shared.route(group, message);
     },
   });
   const events = new ClientEvents(bus, log, (isOnline, hasTenant, createFields) => {

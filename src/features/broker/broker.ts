@@ -26,7 +26,6 @@ import { SysTopics } from './sys/sys-topics.ts';
 import { type BrokerParts, startBrokerParts } from './broker-parts.ts';
 import { BrokerAdmin } from './cluster/broker-admin.ts';
 import type { BrokerLinks } from './cluster/broker-peers.ts';
-import type { DirectTopicsDeps } from './cluster/direct-topics.ts';
 import type { OtherNodes } from './cluster/other-nodes.ts';
 import { type SessionReplication, toSessionReplication } from './cluster/session-replication.ts';
 import { ClientMover } from './moving/client-mover.ts';
@@ -42,7 +41,7 @@ const notReadyRemedy =
   'start the nodes with data directories that are down, check that most voters answer, and check the load and the network. It then resumes automatically';
 
 export interface BrokerDeps {
-  readonly bus: BusApi & DirectTopicsDeps['bus'];
+  readonly bus: BusApi;
   readonly placement: Placement;
   readonly links: BrokerLinks;
   readonly clock: Clock;

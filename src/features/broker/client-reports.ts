@@ -123,7 +123,6 @@ const logMessages: Readonly<Partial<Record<Counter, string>>> = {
   retainRefused: 'a message of an MQTT client was not retained',
   willsDropped: 'the will of an MQTT client was dropped',
   evicted: 'an MQTT client was disconnected',
-  hidden: 'a message of an MQTT client was hidden from the subscribers of its topic',
   sessionsExpired: 'the session of an MQTT client has expired',
   unreadable: 'the MQTT broker cannot read something that it has stored',
   headersDropped: 'user properties of an MQTT message are missing in its device event',

@@ -148,10 +148,10 @@ export const brokerLimits = fields({
     throw new Error(`give a power of two, such as 64 or 256, not ${slots}`);
   }),
   /**
-   * A message on `{parent}/p2p/{clientId}` goes to this client alone. With `false` it is an ordinary topic;
-   * `$p2p/{clientId}/…` always works. Use the same value on every node.
+   * Also treats `{parent}/p2p/{clientId}` like `$p2p/{clientId}`, whose messages go to that client alone. Use the same
+   * value on every node.
    */
-  p2p: boolean({ defaultValue: true }),
+  p2p: boolean({ defaultValue: false }),
   /**
    * Adds the header `mqtt-publisher`, which holds the client id, to the events of a client's messages. This applies to
    * `/mqtt/…` topics and to device reports and events.
@@ -263,12 +263,13 @@ export const mqttBrokerFields = fields({
   /**
    * The client ids reserved for each user, with `*` as a wildcard. No other user may use them. If there is an entry for
    * the user `*`, all unreserved ids must match it.
-   * @defaultValue anyone may use any id
+   * @defaultValue any id that is free, and the user's own name
    */
   clientIds: namesByUser,
   /**
-   * The groups of shared subscriptions that each user may join, written like `clientIds`.
-   * @defaultValue anyone may join any group
+   * The groups of shared subscriptions that are reserved for each user, written like `clientIds`. Users with the same
+   * group divide its messages. Use the same value on every node.
+   * @defaultValue each user has its own groups
    */
   sharedGroups: namesByUser,
   /**

@@ -112,10 +112,7 @@ describe('scalebus init', () => {
       assert.equal(files.length, count);
       for (const file of files) {
         const { node, http, mqtt, warnings } = resolveNodeConfig({ config: join(folder, file) }, {});
-        assert.deepEqual(
-          [node.resources?.expressionStepsMax, http?.accounts, mqtt?.logins, warnings],
-          [2_000_000, true, [{ kind: 'devices' }], []],
-        );
+        assert.deepEqual([http?.accounts, mqtt?.logins, warnings], [true, [{ kind: 'devices' }], []]);
         assert.equal(node.key, read('secrets/cluster-key').trim());
         assert.equal(node.dataKeyFile, join(folder, 'secrets/data-key'));
         assert.equal(countVoters(resolveRegistry(node.registry)), count === 3 ? 3 : 0);

@@ -191,7 +191,7 @@ describe('MQTT clients of tenants', () => {
       const reader = await site.connect(user, 'reader');
       await subscribe(reader, '#', '$p2p/#');
       const sender = await site.connect(user, 'sender');
-      for (const topic of ['$p2p/tenant--acme.target/x', 'x/p2p/tenant--acme.target', 'last']) {
+      for (const topic of ['$p2p/tenant--acme.target/x', 'last']) {
         await publish(sender, topic, 'x');
       }
       assert.match(reader.take().join(), /^publish last q\d x$/);

@@ -53,18 +53,4 @@ describe('what a broker drops or refuses', () => {
       ],
     );
   });
-
-  for (const p2p of [true, false]) {
-    it(`includes a message on {parent}/p2p/{clientId} that a subscriber misses (p2p: ${p2p}) @slow`, async () => {
-      const { brokers, lines } = await start({ p2p });
-      const reader = await connect(brokers, 'b', { clientId: 'reader', clean: true, filters: ['chat/#'] });
-      const recipient = await connect(brokers, 'b', { clientId: '42', clean: true });
-      for (const topic of ['chat/p2p/42', 'unread/p2p/42', '$p2p/42']) await publish(brokers, 'a', topic, [topic]);
-      await brokers.cluster.pass(100);
-      assert.deepEqual(
-        [reader.payloads, recipient.payloads, lines.map(({ topic }) => topic)],
-        p2p ? [[], ['chat/p2p/42', 'unread/p2p/42', '$p2p/42'], ['chat/p2p/42']] : [['chat/p2p/42'], ['$p2p/42'], []],
-      );
-    });
-  }
 });

@@ -6,7 +6,7 @@ import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
 import { SimBrokers } from '../../testing/scenarios/broker/sim-brokers.ts';
 import { SimMqttClient } from '../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
-import { BrokerFixture, message } from './broker-fixture.ts';
+import { BrokerFixture, message, subscribed } from './broker-fixture.ts';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.ts';
 
 describe('MQTT messages in a cluster', function routes() {
@@ -134,7 +134,7 @@ describe('MQTT messages in a cluster', function routes() {
   }
 
   it('for one client reach only that client, are queued while it is offline, and name their true sender', async () => {
-    const brokers = await startBrokers();
+    const brokers = await startBrokers({ p2p: true });
     const watcher = await connect(brokers, 'a', { clientId: 'watcher', clean: true, filters: ['#', '$p2p/#'] });
     const present = await connect(brokers, 'b', { clientId: 'present', clean: true });
     const absent = await connect(brokers, 'b', { clientId: 'absent' });
@@ -147,6 +147,16 @@ describe('MQTT messages in a cluster', function routes() {
       messages.map(({ topic, properties }) => [topic, properties?.userProperties?.['sender']]),
     );
     assert.deepEqual(got, [[['$p2p/present/chat', 'sender']], [['home/p2p/absent', 'sender']], []]);
+  });
+
+  it('on {parent}/p2p/{clientId} are ordinary by default', async () => {
+    const fixture = await new BrokerFixture().start();
+    const [reader, named] = [
+      await subscribed(fixture, 'r', { topic: 'vpn/#', qos: 0 }),
+      await fixture.connect('status'),
+    ];
+    await (await fixture.connect('sender')).say(message('vpn/p2p/status', 'up', 0));
+    assert.deepEqual([reader.take().length, named.take().length], [1, 0]);
   });
 
   it('from a program for one client reach only that client and subscribers on the bus', async () => {

@@ -20,7 +20,6 @@ describe('the routes of an MQTT message', () => {
       log: { warn: () => undefined },
       counters: { wills: 0, messagesRefused: 0 },
       resends: { isStopped: false },
-      direct: { findRecipient: () => undefined },
       busRoutes: { publish: () => sleep(clock, 20_000).then(() => codes.busy) },
       cluster: {
         toMessage: () => ({ topic: 'will', qos: 1, retain: false }),
@@ -43,7 +42,6 @@ describe('the routes of an MQTT message', () => {
       const deps = {
         log: { warn: (_text: string, fields: unknown) => marks.push(isExpectedAtStop(fields)) },
         counters: { messagesRefused: 0 },
-        direct: { findRecipient: () => undefined },
         resends: { isStopped, repeat: () => code },
         cluster: { toMessage: () => ({ topic: 'report', qos: 2 }), slots: { placedRole: { isStrict } } },
       };

@@ -145,7 +145,7 @@ export const mqttWays: Readonly<Record<string, Way>> = {
       },
       'take-over': async ({ name }, site) => {
         const client = await connectAs(site, { subscribe: ['/**'], publish: [`/mqtt/boiler/${name}/**`] });
-        for (const id of [`${name}-read`, name]) await client.subscribeAsync(`boiler/${id}/#`);
+        for (const id of [`${name}-read`, name]) await client.subscribeAsync(`boiler/${id}/command/#`);
         return [name, `${name}-read`].map((id) => site.published.includes(`/device/boiler/${id}/online`));
       },
       'mqtt-session': (_visitor, site) =>

@@ -119,10 +119,15 @@ export class ClientGate {
     this.#log = new LimitedLog(logger, clock);
   }
 
-  /** Whether a user may join the group of a shared subscription, and so take messages from its other members. */
+  /** Whether a user may join the group of a shared subscription. */
   mayJoin(user: string | undefined, group: string | undefined): boolean {
     // The empty group stands for a subscription with the prefix `$queue/`.
     return group === undefined || this.#groups.allows(user, group === '' ? '$queue' : group);
+  }
+
+  /** Whether `sharedGroups` names a group for a user. It then divides the messages with the other users in that group. */
+  isCommonGroup(user: string | undefined, group: string): boolean {
+    return this.#groups.lists(user, group === '' ? '$queue' : group);
   }
 
   /** Calls `proceed` synchronously, or after a delay if the client connects too often. */

@@ -1,8 +1,8 @@
 import { findTenant, readLoginName, toOwnName } from '../../../base/tenant-names.ts';
 
 /**
- * Implements the broker options `clientIds` and `sharedGroups`, which keep a user from taking over the client id of
- * another, or from joining another's shared subscription. Each maps users to name patterns, such as
+ * Implements the broker options `clientIds` and `sharedGroups`, which assign client ids and the groups of shared
+ * subscriptions to users. Each maps users to name patterns, such as
  * `{ boilers: ['boiler-*'] }`.
  *
  * A name that matches a user's pattern is reserved for the users with such a pattern. Other names are free, unless the
@@ -29,6 +29,11 @@ export class OwnedNames {
       if (matchesSome(patterns, owner, name) && this.#tenantOf(owner) === this.#tenantOf(user)) return false;
     }
     return this.#unreservedPatterns === undefined || matchesSome(this.#unreservedPatterns, user, name);
+  }
+
+  /** Whether a pattern for this user, or for all users, matches the name. */
+  lists(user: string | undefined, name: string): boolean {
+    return matchesSome(this.#byUser.get(user ?? ''), user, name) || matchesSome(this.#unreservedPatterns, user, name);
   }
 
   #tenantOf(user = ''): string | undefined {

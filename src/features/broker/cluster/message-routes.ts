@@ -3,7 +3,7 @@ import { expectedAtStop } from '../../../base/expected-at-stop.ts';
 import type { LimitedLog } from '../../../base/limited-log.ts';
 import type { Message } from '../../../io/mqtt/machine/message.ts';
 import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
-import type { SharedGroup } from '../machine/shared-group.ts';
+import { isSamePart, type SharedGroup } from '../machine/shared-group.ts';
 import type { JobRecord, Serial } from '../machine/slot/records.ts';
 import { serialToText } from '../machine/slot/slot-journal.ts';
 import { withUserProperty } from '../machine/slot/stored-message.ts';
@@ -12,7 +12,7 @@ import type { BusRoutes } from '../bus-routes.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { ClientReports } from '../client-reports.ts';
 import type { BrokerCluster } from './broker-cluster.ts';
-import type { DirectTopics } from './direct-topics.ts';
+import { findRecipient } from '../../../io/mqtt/machine/topic-filter.ts';
 import { joinOutcomes, type Outcome } from './outcome.ts';
 import type { Resends } from './resends.ts';
 import type { SharedRoutes } from './shared-routes.ts';
@@ -29,7 +29,8 @@ export interface MessageRoutesDeps {
   readonly resends: Resends;
   readonly events: ClientEvents;
   readonly queueQos0: boolean;
-  readonly direct: DirectTopics;
+  /** Whether `{parent}/p2p/{clientId}` addresses a single client. */
+  readonly p2p: boolean;
 }
 
 /**
@@ -63,7 +64,7 @@ export class MessageRoutes {
 
   /** Routes a message that a program has published on the bus. */
   async routeFromBus(message: Message): Promise<void> {
-    const recipient = this.#deps.direct.findRecipient(message);
+    const recipient = findRecipient(message.topic, this.#deps.p2p);
     const code = await (recipient === undefined
       ? this.#routeToSlots(message, undefined)
       : this.#routeToClient(recipient, message, undefined));
@@ -122,7 +123,7 @@ export class MessageRoutes {
 
   /** Routes a message. `job` is undefined if a client waits for the outcome, and `willId` is set for a will. */
   #route(message: Message, job: JobSerial | undefined, willId: string | undefined): Outcome {
-    const recipient = this.#deps.direct.findRecipient(message);
+    const recipient = findRecipient(message.topic, this.#deps.p2p);
     if (recipient !== undefined) return this.#routeToClient(recipient, message, job);
     // A will is not retried, because it must not arrive after the next connection of its client.
     const onBus =
@@ -153,7 +154,7 @@ export class MessageRoutes {
     for (const group of groups) {
       outcome = joinOutcomes(
         outcome,
-        job === undefined ? shared.route(group.text, message, none) : shared.routeJob(group, message, job),
+        job === undefined ? shared.route(group, message) : shared.routeJob(group, message, job),
       );
     }
     return outcome;
@@ -175,9 +176,9 @@ export class MessageRoutes {
   ): Promise<number> {
     const { cluster, shared } = this.#deps;
     let outcome: Outcome = await stored;
-    for (const { text } of cluster.routes.findGroups(message.topic)) {
-      if (alreadyRouted.some((group) => group.text === text)) continue;
-      outcome = joinOutcomes(outcome, shared.route(text, message, none));
+    for (const group of cluster.routes.findGroups(message.topic)) {
+      if (alreadyRouted.some((routed) => isSamePart(routed, group))) continue;
+      outcome = joinOutcomes(outcome, shared.route(group, message));
     }
     return outcome;
   }

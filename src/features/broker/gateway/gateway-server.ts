@@ -4,6 +4,7 @@ import { type MqttLevel, noProperties } from '../../../io/mqtt/machine/packets.t
 import { readConnect } from '../../../io/mqtt/machine/read-connect.ts';
 import { writeConnack } from '../../../io/mqtt/machine/write-packet.ts';
 import type { Admission, Authenticate, DeviceClient, DeviceRef, NetworkComponent } from '../../devices/api/device.ts';
+import { mayTakeClientId } from '../machine/client-id-owner.ts';
 import { findTerms } from '../client-terms.ts';
 import {
   createGatewayPreset,
@@ -193,12 +194,13 @@ export class GatewayServer implements NetworkComponent {
 
   /**
    * Disconnects the client with this id. Returns false, and leaves it connected, if it belongs to another verified
-   * user.
+   * user, unless the new user owns the id.
    */
   #takeOver(clientId: string, user: string | undefined): boolean {
     const earlier = this.#byId.get(clientId);
     if (earlier === undefined) return true;
-    if (this.#options.authenticate !== undefined && earlier.user !== user) return false;
+    const isForeign = this.#options.authenticate !== undefined && earlier.user !== user;
+    if (isForeign && !mayTakeClientId(clientId, user, earlier.user)) return false;
     this.counters.takenOver += 1;
     earlier.close('taken-over');
     return true;

@@ -186,13 +186,14 @@ export class DeviceInbox {
     if (this.#waiting.isCrowded && this.#client.isPooled !== true) {
       return isOnlyWatching ? 'granted' : refuse('overloaded');
     }
-    const open = (verdict: DeviceVerdict, location: VisitResult): SubscribeOutcome => {
+    const open = (verdict: DeviceVerdict | 'no-device', location: VisitResult): SubscribeOutcome => {
+      if (verdict === 'no-device') return 'granted';
       if (verdict !== 'admitted') return refuse('not-authorized');
       const previous = sessions.find(device);
       if (isOnlyWatching && (location === 'elsewhere' || previous !== undefined)) return 'granted';
       return this.#open({ device }, previous, location) === undefined ? refuse('overloaded') : 'granted';
     };
-    const verdict = host.admit(device);
+    const verdict = isOnlyWatching ? this.#admitWatched(device) : host.admit(device);
     // An observer must not take the device from a client at another node, so look up where the device is connected.
     const where = isOnlyWatching ? host.visits.find(this.takeovers.toVisit(device)) : 'here';
     if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
@@ -205,6 +206,13 @@ export class DeviceInbox {
     };
     void this.#waiting.track(finish());
     return 'granted';
+  }
+
+  /** Admits the device of a filter such as `home/kitchen/#`, unless only this subscription suggests that it is one. */
+  #admitWatched(device: DeviceRef): DeviceVerdict | Promise<DeviceVerdict | 'no-device'> {
+    const { host } = this.#deps;
+    if (!this.#mayBeOrdinaryTopic(device)) return host.admit(device);
+    return host.isKnown(device).then(async (isKnown) => (isKnown ? host.admit(device) : 'no-device'));
   }
 
   /**

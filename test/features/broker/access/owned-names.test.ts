@@ -47,6 +47,15 @@ describe('names that belong to users', () => {
     assert.equal(worker.take().length, 2);
   });
 
+  it('let the users that have the same group divide its messages', async () => {
+    const gate = { sharedGroups: { one: ['jobs'], two: ['jobs'] } };
+    const fixture = await new BrokerFixture({ authenticate, gate }).start();
+    const join = (username: string) => subscribed(fixture, username, { topic: '$share/jobs/a', qos: 0 }, { username });
+    const [one, two, sender] = [await join('one'), await join('two'), await fixture.connect('sender')];
+    for (const text of ['1', '2']) await sender.say(message('a', text, 0));
+    assert.deepEqual([one.take().length, two.take().length], [1, 1]);
+  });
+
   it('remove a stored session from a group that it may no longer use', async () => {
     const fixture = await new BrokerFixture({ authenticate }).start();
     const stored = { username: 'eve', clean: false, properties: { sessionExpiryInterval: 600 } };

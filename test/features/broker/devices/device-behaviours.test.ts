@@ -119,6 +119,17 @@ const behaviours: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assert.deepEqual((await scene.ask((devices, name) => devices.read(name))).properties, { t: 1 });
     assert.match(await scene.log('connected'), new RegExp(device.clientId));
   },
+  async 'is not created by a subscription to all its topics, but by a declaration or a report'(scene) {
+    const events = await scene.events();
+    const watcher = await scene.device('#');
+    await scene.pass(1200);
+    assert.deepEqual([await scene.state(), events], ['unknown', []]);
+    await scene.say(watcher, 'report', { t: 1 });
+    assert.deepEqual(await scene.commanded(watcher), [true]);
+    watcher.drop();
+    await scene.pass(1200);
+    assert.deepEqual(await scene.commanded(await scene.device('#')), [true]);
+  },
   async 'is not changed by a copy of its retained messages, but by its own messages with the retain flag'(scene) {
     const events = await scene.events();
     const retain = async (client: SimMqttClient, t: number): Promise<unknown[]> => {

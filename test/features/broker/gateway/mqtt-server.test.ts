@@ -357,6 +357,14 @@ describe('an MQTT listener', () => {
       assert.deepEqual(owner.take(), ['disconnect 0x8e']);
     });
 
+    it('gives a client id to the user that it names', async () => {
+      const fixture = await new MqttFixture({ authenticate: () => admit }).start();
+      const thief = await fixture.connect({ clientId: 'anna', username: 'eve' });
+      thief.take();
+      const owner = await fixture.connect({ clientId: 'anna', username: 'anna' });
+      assert.deepEqual([owner.take(), thief.take()], [['connack 0x0'], ['disconnect 0x8e']]);
+    });
+
     it('requires the hook for an address that others can reach', () => {
       const make = (listen: string, more: object): GatewayServer => {
         const { simulator, network } = new MqttFixture();

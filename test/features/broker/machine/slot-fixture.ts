@@ -35,6 +35,7 @@ export function createSlot(
     isLost: () => false,
     mayMissAllReplicas: () => true,
     findGroups: () => [],
+    isCommonGroup: () => false,
     hasMember: () => false,
     hasConnectedMember: () => false,
     chooseMember: () => undefined,

@@ -112,6 +112,8 @@ export interface SharedMember {
   readonly node: string | undefined;
   readonly connectedAt: number;
   readonly isStored: boolean;
+  /** The verified user, which has the group to itself. `undefined` if users share the group, or are not verified. */
+  readonly owner: string | undefined;
   readonly subscription: PlainSubscription;
 }
 

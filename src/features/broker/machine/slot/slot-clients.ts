@@ -11,6 +11,7 @@
 import type { Sliced } from '../../../../base/time/slices.ts';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.ts';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.ts';
+import { mayTakeClientId } from '../client-id-owner.ts';
 import { Session } from '../session.ts';
 import { type SlotResponse, done, type ConnectionRef, type OpenCommand, tentativeSuffix } from './commands.ts';
 import { encode } from './layout.ts';
@@ -40,6 +41,7 @@ import type { SlotUsage } from './slot-host.ts';
  *
  * Invariants:
  * - A client id has at most one connection. `open` ends the previous one first.
+ * - A session never passes to another verified user. If the owner of the id arrives, the session ends.
  * - The will is removed from the record in the same commit that adds its job.
  * - After a load, nothing is sent to a connection until its node has sent `check`.
  */
@@ -278,7 +280,7 @@ export class SlotClients {
 
   /** Returns the reason code with which an `open` is refused, if any. */
   #findRefusal({ clientId, account, start, expiryMs }: OpenCommand): number | undefined {
-    const { counters, limits, quotaAccounting } = this.#journal.host;
+    const { counters, limits } = this.#journal.host;
     const existing = this.all.get(clientId);
     if (existing !== undefined) this.#applyDeadlines(existing);
     const record = this.all.get(clientId)?.record;
@@ -287,8 +289,15 @@ export class SlotClients {
     if (start === 'reregister') return record === undefined ? undefined : codes.takenOver;
     if (record === undefined || !hasSession(record)) {
       if (counters.sessions >= limits.sessionsMax) return codes.quota;
-    } else if (isOtherAccount(record.account, account)) return codes.clientIdInvalid;
-    if (expiryMs === 0 || record?.isStored === true) return undefined;
+    } else if (isOtherAccount(record.account, account)) {
+      if (!mayTakeClientId(clientId, account, record.account)) return codes.clientIdInvalid;
+    } else if (record.isStored) return undefined;
+    return expiryMs === 0 ? undefined : this.#findStoreRefusal(clientId, account);
+  }
+
+  /** Returns the reason code with which a new stored session is refused, if any. */
+  #findStoreRefusal(clientId: string, account: string | undefined): number | undefined {
+    const { quotaAccounting } = this.#journal.host;
     if (this.#journal.isStoreFull) return codes.busy;
     const refusal = quotaAccounting?.usage.findRefusal(
       quotaAccounting.payerOf(account, findTenant(clientId)),
@@ -317,7 +326,8 @@ export class SlotClients {
     const at = Math.max(connection.at, (previous?.record.connection.at ?? 0) + 1);
     if (previous !== undefined) {
       this.disconnect(previous, 'taken-over');
-      if (start === 'clean' || !previous.record.isStored) this.end(previous);
+      const isForeign = isOtherAccount(previous.record.account, account);
+      if (start === 'clean' || !previous.record.isStored || isForeign) this.end(previous);
     }
     const resumed = this.all.get(clientId);
     // This is the flag Session Present of the CONNACK.
