@@ -40,8 +40,8 @@ address is taken, or the cluster refuses for now, as with an unsafe drain or an 
 130 interrupted before the end.
 
 Commands with the flag --node connect to a running node: --node HOST:PORT, or SCALEBUS_NODE, or the first
-node that answers on ports 7700 to 7715 of this machine. After "scalebus login", or with SCALEBUS_TOKEN,
-they go to a console and need no key.`;
+node of the current directory's project on ports 7700 to 7715 of this machine. After "scalebus login",
+or with SCALEBUS_TOKEN, they go to a console and need no key.`;
 
 /** Creates the command line for a terminal. */
 export function createProgram(terminal: Terminal, connect: CommandContext['connect'] = connectGuest): Program {

@@ -1,6 +1,7 @@
 import type { PlainLinksFor040 } from './upgrade-from-0.4.ts';
 import type { ZoneOf } from './zones.ts';
 import type { FeatureBus } from '../cluster/bus/built-in-bus.ts';
+import type { LinkPeer } from '../cluster/link/api.ts';
 import type { LinkManager } from '../cluster/link/link-manager.ts';
 import type { Membership } from '../cluster/membership/api.ts';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.ts';
@@ -21,6 +22,8 @@ export interface ClusterParts {
   readonly membership: Membership & { readonly keyRing: KeyRing | undefined };
   readonly links: LinkManager;
   readonly plainLinks: PlainLinksFor040;
+  /** True for a node of another project on this machine that is not a member. */
+  readonly isForeign: (peer: LinkPeer) => boolean;
   /** Rate limit for logins with a wrong password or key, shared by all entry points. */
   readonly guesses: GuessLimit;
   readonly rpc: RpcManager;

@@ -2,6 +2,7 @@ import type { HostResolver } from '../io/transport/host-resolver.ts';
 import type { Clock } from '../base/clock.ts';
 import type { WireVersions } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
+import type { Project } from '../base/project.ts';
 import type { Random } from '../base/random.ts';
 import type { Compressor } from '../io/codec/compressor.ts';
 import type { Connections } from '../io/transport/connections.ts';
@@ -62,6 +63,8 @@ export interface NodeEnvironment {
   readonly isOneMachine?: boolean;
   /** Wire versions of this node, for simulations of clusters with several releases. Default: those of this release. */
   readonly wireVersions?: WireVersions;
+  /** Finds the project of this program. If undefined, as in a simulation, it fits every project. */
+  readonly findProject?: () => Project;
   /** Metadata about this machine that other nodes can read as tags, such as `host.os`. */
   readonly hostTags?: Readonly<Record<string, string>>;
   /** Process metadata that the service directory shows for a simulated process. Default: that of this process. */

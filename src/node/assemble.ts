@@ -31,6 +31,7 @@ import { type NodeEnvironment, versionsOf } from '../host/environment.ts';
 import { EarlyConnections } from './guests/early-connections.ts';
 import { type NodePorts, openNodePorts } from './node-ports.ts';
 import { createMembership, type NodeMembership } from './node-membership.ts';
+import { closeForeignLinks, findNodeProject, type NodeProject } from './node-project.ts';
 import type { ResolvedCoreOptions } from './options/core-options.ts';
 import { capabilitiesFor040, PlainLinksFor040 } from '../host/upgrade-from-0.4.ts';
 import { StopSteps } from '../host/stop-steps.ts';
@@ -96,7 +97,9 @@ export async function startParts(
     const address = options.advertise ?? (await findOwnAddress(environment, options, ports));
     const certified = certifyGossip(environment, options, { address, socket: ports.datagrams });
     undo.push(async () => certified?.close());
-    const membership = createMembership(environment, options, { address, socket: certified ?? ports.datagrams });
+    const project = findNodeProject(environment, options);
+    const socket = certified ?? ports.datagrams;
+    const membership = createMembership(environment, options, { address, socket }, project.filter);
     // Leave gracefully, so that nodes that have already seen this one do not suspect it.
     undo.push(() => membership.leave(leaveMsMax));
     const unlisten = cancel.listen(() => void membership.leave(leaveMsMax));
@@ -111,8 +114,9 @@ export async function startParts(
     const accounts = new LinkAccounts(options.access, usage);
     const linkParts = { membership, guesses: loginLimit, accounts, createEngine, codec: busCodec, ports, listTraits };
     const plainLinks = new PlainLinksFor040(clock);
-    const links = createLinks(environment, options, { ...linkParts, plainLinks });
+    const links = createLinks(environment, options, { ...linkParts, plainLinks, project });
     links.listen((event) => plainLinks.onLink(event));
+    const isForeign = closeForeignLinks({ links, membership, clock }, project.filter);
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
     links.start();
@@ -131,20 +135,8 @@ export async function startParts(
     await tables.start();
     undo.push(() => tables.stop());
     const buses = createBusViews(bus, rpc);
-    return {
-      ports,
-      certified,
-      address,
-      membership,
-      links,
-      plainLinks,
-      guesses: loginLimit,
-      tables,
-      ...featureTables,
-      rpc,
-      ...buses,
-      stopTelemetry,
-    };
+    const network = { ports, certified, address, membership, links, plainLinks, isForeign };
+    return { ...network, guesses: loginLimit, tables, ...featureTables, rpc, ...buses, stopTelemetry };
   } catch (error) {
     await undo.run();
     throw error;
@@ -300,6 +292,7 @@ function createLinks(
     readonly ports: NodePorts;
     readonly codec: LaneCodec;
     readonly listTraits: () => readonly string[];
+    readonly project: NodeProject;
   },
 ): LinkManager {
   const { membership, guesses: loginLimit, createEngine, plainLinks } = parts;
@@ -335,6 +328,7 @@ function createLinks(
         `${labelCapability}${options.label}`,
         ...(isOwnAddress && options.nodes === undefined ? [ownAddressCapability] : []),
         ...(options.traits ?? []),
+        ...parts.project.traits,
       ],
       ...nodeLinkTimes,
       ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),

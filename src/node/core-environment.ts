@@ -11,6 +11,7 @@ import type { Connections } from '../io/transport/connections.ts';
 import type { Metrics } from '../io/metrics/api.ts';
 import type { NodeEnvironment } from '../host/environment.ts';
 import { chooseLogger } from '../io/nodejs/choose-logger.ts';
+import { findProject } from '../io/nodejs/find-project.ts';
 import { readStoredNodeName } from '../io/nodejs/stored-node-name.ts';
 import { listenExit } from '../io/nodejs/listen-exit.ts';
 import { NodeCipher } from '../io/nodejs/node-cipher.ts';
@@ -73,6 +74,7 @@ export function createCoreEnvironment(userOptions: CoreNodeOptions, options: Res
       sendFailedText: 'a datagram for a device cannot be sent: check the network and the firewall',
     }),
     hostTags: readHostTags(),
+    findProject,
     listenExit,
     // True for a worker of PM2 or `node:cluster` that scalebus did not start itself. Start errors then include advice.
     hasSiblings: () => isClusterWorker() && !isSupervised(),

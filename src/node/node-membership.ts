@@ -9,6 +9,7 @@ import { SwimMembership } from '../cluster/membership/swim-membership.ts';
 import type { ClusterError } from '../base/errors.ts';
 import type { NodeId } from '../base/ids.ts';
 import type { Unlisten } from '../base/listeners.ts';
+import type { Project } from '../base/project.ts';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.ts';
 import type { Links } from '../cluster/link/api.ts';
 import type { ClusterWatch, Gossip, Member, Membership } from '../cluster/membership/api.ts';
@@ -47,6 +48,7 @@ export function createMembership(
   environment: NodeEnvironment,
   options: ResolvedCoreOptions,
   endpoint: { readonly address: string; readonly socket: DatagramSocket },
+  project: Project,
 ): NodeMembership {
   const { clock, random, logger } = environment;
   const { address } = endpoint;
@@ -77,6 +79,7 @@ export function createMembership(
       ...membershipProfile(options.profile),
       ...common,
       label: options.label,
+      project,
       seeds: options.seeds.filter((seed) => seed !== address),
       isOwnSeed: options.seeds.includes(address),
       // The profile's seeds are only guesses at where another node may be.

@@ -49,8 +49,8 @@ describe('the processes of a developer', function development() {
       node.members$.subscribe(({ kind }) => kinds.push(kind));
       const own = JSON.stringify({ ...common, host: '127.0.0.1', port: 0, seeds: [node.address], joinTimeoutMs });
       const code = readNamedBlock('docs/guide/development.md', block).replace(
-        /createNode\((\{.*?\s\})\);/s,
-        `createNode({ ...$1, ...${own} });`,
+        /createNode\((\{.*?\s\})?\);/s,
+        (_call, given = '{}') => `createNode({ ...${given}, ...${own} });`,
       );
       assert.ok(code.includes(own), 'the example must contact no other machine');
       const program = programs.run(block, `${code}\nconsole.log('started');`);

@@ -7,6 +7,7 @@ import { ClusterError } from '../../base/errors.ts';
 import { findAddress } from '../../base/address.ts';
 import { isNodeName } from '../../base/ids.ts';
 import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.ts';
+import type { Project } from '../../base/project.ts';
 import { resolveSwimOptions, type SwimOptions } from './machine/swim-options.ts';
 import { lanSwim, localSwim, wanSwim } from './machine/swim-profiles.ts';
 import { checkSeeds, type SeedSource } from './seeds.ts';
@@ -31,6 +32,8 @@ export interface SwimMembershipOptions {
    * @defaultValue false
    */
   readonly hasGuessedSeeds?: boolean;
+  /** Nodes of other projects become members only through a seed that is not guessed. @defaultValue none */
+  readonly project?: Project;
   /** True if the configured seeds had this node's address, which `seeds` omits. */
   readonly isOwnSeed?: boolean;
   /**
@@ -97,6 +100,7 @@ export function resolveSwimMembershipOptions(options: SwimMembershipOptions): Re
     joinRetryMs: 200,
     joinRequired: false,
     hasGuessedSeeds: false,
+    project: [],
     isOwnSeed: false,
     seedRetryMs: 30_000,
     metadata: new Uint8Array(0),

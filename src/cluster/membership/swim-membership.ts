@@ -379,7 +379,7 @@ export class SwimMembership implements Membership {
         return swim.view.liveCount <= 1;
       },
       contact: (addresses) => {
-        swim.contact(addresses, this.#effects);
+        swim.contact(addresses, this.#effects, !this.#options.hasGuessedSeeds);
         this.#loop.arm();
       },
       isMemberAt: (address) => swim.view.isMemberAt(address),

@@ -72,6 +72,7 @@ export function createSwimMachine(
   return new SwimMachine(clock.now(), {
     options: options.swim,
     identity: { name, epoch, address, metadata, wireMin: wireVersions.min, wireMax: wireVersions.max },
+    project: options.project,
     random: random.fork('swim'),
     ...(catalogue === undefined ? {} : { catalogue }),
     resolvesTo: socket.leadsTo?.bind(socket),

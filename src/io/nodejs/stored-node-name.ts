@@ -8,10 +8,13 @@ import { type DirectoryManifest, manifestFileNames, parseManifest } from '../sto
  * before it starts.
  */
 export function readStoredNodeName(path: string): string | undefined {
-  const name = manifestFileNames
-    .map((file) => findManifest(join(path, file)))
-    .find((manifest) => manifest !== undefined)?.node;
+  const name = readStoredManifest(path)?.node;
   return name !== undefined && isNodeName(name) ? name : undefined;
+}
+
+/** Reads the manifest of a data directory that is not open. */
+export function readStoredManifest(path: string): DirectoryManifest | undefined {
+  return manifestFileNames.map((file) => findManifest(join(path, file))).find((manifest) => manifest !== undefined);
 }
 
 function findManifest(file: string): DirectoryManifest | undefined {

@@ -13,6 +13,7 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.ts';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { waitMaxMs } from '../../base/limits.ts';
+import type { Project } from '../../base/project.ts';
 import { labelCapability, type Link } from '../../cluster/link/api.ts';
 import type { NodeEnvironment } from '../../host/environment.ts';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.ts';
@@ -25,6 +26,7 @@ import type {
   GuestSubscribeOptions,
 } from '../../host/commands/guest-node.ts';
 import { createGuestEnvironment } from '../guest-environment.ts';
+import { findGuestProject, hasOtherProject } from '../node-project.ts';
 import { createOptionSources } from '../node-environment.ts';
 import type { Given } from '../../config/field.ts';
 import { address as nodeAddress, duration, fields, list, text as anyText } from '../../config/kinds.ts';
@@ -35,9 +37,9 @@ import { local } from '../../cluster/membership/node-profiles.ts';
 import { readUserName } from '../../io/nodejs/process-info.ts';
 
 const guestFields = fields({
-  /** Addresses of nodes as `host:port`, tried in order. @defaultValue ports 7700 to 7715 on 127.0.0.1 */
+  /** Addresses of nodes as `host:port`, tried in order. @defaultValue this project's nodes on ports 7700 to 7715 of 127.0.0.1 */
   addresses: list(nodeAddress(), { expected: "an array of strings, such as ['127.0.0.1:7700']" }),
-  /** Skips nodes with another `label`, such as those of a second project on this machine. @defaultValue any label */
+  /** Skips nodes with another `label`, and accepts those of any project. @defaultValue any label */
   label: anyText(),
   /** The key of the cluster. Needed when its nodes have one. */
   key: nodeFields.shape.key,
@@ -82,7 +84,7 @@ export async function connectGuestIn(
       capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), traceCapability],
     }),
   );
-  const link = await dialFirst(links, addresses, timeoutMs, label);
+  const link = await dialFirst(links, addresses, timeoutMs, { label, project: findGuestProject(environment, options) });
   // A guest has no membership and gets no service announcements. `GuestContext` stands in for both, with the connected
   // node as the only member, which is declared to serve `guestContract`.
   const context = new GuestContext(self, link.peer);
@@ -103,14 +105,16 @@ async function dialFirst(
   links: GuestLinks,
   addresses: readonly string[],
   timeoutMs: number,
-  label: string | undefined,
+  { label, project }: { readonly label: string | undefined; readonly project: Project },
 ): Promise<Link> {
+  let otherProjectAt: string | undefined;
   let firstRefusal: ClusterError | undefined;
   let lastError: ClusterError | undefined;
   for (const address of addresses) {
     try {
       const link = await links.dial(address, timeoutMs);
-      if (!hasOtherLabel(link, label)) return link;
+      if (hasOtherProject(link.peer, project)) otherProjectAt = address;
+      else if (!hasOtherLabel(link, label)) return link;
       link.close('left');
     } catch (cause) {
       lastError = ClusterError.from(cause, 'unavailable');
@@ -124,9 +128,16 @@ async function dialFirst(
   const tried = addresses.length > 2 ? `${addresses[0] ?? ''} to ${addresses.at(-1) ?? ''}` : addresses.join(', ');
   // With a single address the reason helps: an unknown host name is not a node that is down.
   const why = addresses.length === 1 ? (dialErrorHints[String(lastError?.details)] ?? '') : '';
-  const node = label === undefined ? 'node' : `node with the label ${label}`;
-  const text = `no ${node} answers at ${tried}${why}; start one, or give the address of a running one`;
+  const text = explainNoNode(`${tried}${why}`, label, otherProjectAt);
   throw new ClusterError('unavailable', text, { cause: lastError });
+}
+
+function explainNoNode(tried: string, label: string | undefined, otherProjectAt: string | undefined): string {
+  if (otherProjectAt !== undefined) {
+    return `no node of this project answers at ${tried}; start one, or give the address of another project's node, as with --node ${otherProjectAt}`;
+  }
+  const node = label === undefined ? 'node' : `node with the label ${label}`;
+  return `no ${node} answers at ${tried}; start one, or give the address of a running one`;
 }
 
 function hasOtherLabel({ peer }: Link, label: string | undefined): boolean {

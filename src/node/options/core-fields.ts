@@ -143,7 +143,7 @@ export const memberFields = fields({
    * Nodes to join: `host:port`, `[ipv6]:port`, `dns:name:port`, `srv:name`, `env:NAME` or `file:path`. One reachable
    * seed is enough, but list two or three. The node keeps contacting them at a low rate, which also reunites the
    * cluster after a network partition.
-   * @defaultValue ports 7700 to 7715 of this machine with `local()`, otherwise none
+   * @defaultValue this project's nodes on ports 7700 to 7715 of this machine with `local()`, otherwise none
    */
   seeds: list(seed, {
     expected: "an array of strings, such as ['10.0.0.1:7700'], or ['env:NAME'] for a list in the environment",
@@ -175,7 +175,10 @@ export const memberFields = fields({
    * @defaultValue 300ms with `local()`, 3s with `lan()`, 10s with `wan()`
    */
   joinTimeoutMs: duration({ max: '10m' }),
-  /** The name of the cluster, 1 to 64 bytes. Nodes with different labels ignore each other. It is not a secret. */
+  /**
+   * The name of the cluster, 1 to 64 bytes. Nodes with different labels ignore each other. With any label but the
+   * default, the nodes of different projects on one machine join. It is not a secret.
+   */
   label: having(
     textMatching('1 to 64 bytes of text', (label) => label !== '' && utf8Length(label) <= 64),
     {

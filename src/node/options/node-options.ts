@@ -13,7 +13,7 @@ import type { coreFields } from './core-fields.ts';
 import { type OptionSources, resolveCoreOptions, type ResolvedCoreOptions } from './core-options.ts';
 import { nodeFields } from './node-fields.ts';
 
-/** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
+/** Options of `createNode`. All are optional: the processes of one project on one machine find each other without any. */
 export interface NodeOptions extends Given<typeof nodeFields> {}
 
 type ReadOptions = Resolved<typeof nodeFields>;

@@ -1,3 +1,4 @@
+import { ClusterError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { bytesToText, textToBytes } from '../../base/text.ts';
 import { votersMax } from './machine/raft/raft-entry.ts';
@@ -8,7 +9,7 @@ import { EmbeddedBackend } from './embedded/embedded-backend.ts';
 import { acceptOverLink, dialOverLinks } from './embedded/link-channel.ts';
 import { RegistryServer } from './embedded/registry-server.ts';
 import { checkRegistrySize, compareVoters } from './embedded/voter-warnings.ts';
-import type { StreamAcceptor } from '../../cluster/link/api.ts';
+import type { Link, StreamAcceptor } from '../../cluster/link/api.ts';
 import type { RegistryProvider } from './api/registry-backend.ts';
 import type { Secrets } from '../../base/secrets.ts';
 import type { Membership } from '../../cluster/membership/api.ts';
@@ -68,7 +69,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       acceptCorruption: acceptDamage,
       createId,
       random: random.fork('registry'),
-      dial: dialOverLinks(clock, (address) => parts.links.direct.dial(address)),
+      dial: dialOverLinks(clock, (address) => dialVoter(host, address)),
       announcedVoters: () => voterRows.addresses(),
       snapshotBytes: 0x80_0000,
     },
@@ -110,6 +111,18 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     handOver: () => server.handOver(),
     stop: () => server.stop().finally(() => metrics.stop()),
   };
+}
+
+/**
+ * Clients remember the address of a voter that has stopped, and the voter of another project may have it by now. Only
+ * an address that the options name is trusted without that check.
+ */
+async function dialVoter({ clusterParts, options }: FeatureHost<RegistryHostOptions>, address: string): Promise<Link> {
+  const link = await clusterParts.links.direct.dial(address);
+  const { voters } = options.registry;
+  if (!clusterParts.isForeign(link.peer) || (voters !== 'self' && voters.includes(address))) return link;
+  link.close('closed');
+  throw new ClusterError('unavailable', `the node at ${address} belongs to another project`);
 }
 
 /**

@@ -97,7 +97,7 @@ export class AntiEntropy {
       if (this.#joinResponders.size < joinRespondersMax) this.#joinResponders.set(peer.address, peer);
       this.#nextEagerRequestAt = Math.min(this.#nextEagerRequestAt, after(now, this.#initialRetryMs()));
     }
-    this.#sendRequest(now, { peer, introduces: true }, out);
+    this.#sendRequest(now, { peer, introduces: true, isWelcome: true }, out);
   }
 
   /**
@@ -125,7 +125,7 @@ export class AntiEntropy {
     // by now.
     const peer =
       isInitialSync && (other === undefined || this.#eagerAttempts % 2 === 1) ? this.#nextJoinResponder() : other;
-    if (peer !== undefined) this.#sendRequest(now, { peer, introduces: isInitialSync }, out);
+    if (peer !== undefined) this.#sendRequest(now, { peer, introduces: isInitialSync, isWelcome: peer !== other }, out);
   }
 
   /** Compares a member's digest with the local one, and sends a request if they differ and one is due. */
@@ -146,17 +146,20 @@ export class AntiEntropy {
 
   /** Requests everything that differs. */
   requestSync(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
-    this.#sendRequest(now, { peer, introduces: false }, out);
+    this.#sendRequest(now, { peer, introduces: false, isWelcome: false }, out);
   }
 
-  /** Sends a `sync`. `introduces` is true if the peer may not know this node yet. */
+  /**
+   * Sends a `sync`. `introduces` is true if the peer may not know this node yet, and `isWelcome` if it has responded to
+   * this node's join.
+   */
   #sendRequest(
     now: MonotonicMs,
-    request: { readonly peer: SyncPeer; readonly introduces: boolean },
+    request: { readonly peer: SyncPeer; readonly introduces: boolean; readonly isWelcome: boolean },
     out: SwimEffects,
   ): void {
     const { table, counts, options, self } = this.#parts;
-    const { peer, introduces } = request;
+    const { peer, introduces, isWelcome } = request;
     counts['sync-asked'] += 1;
     // Back off only if the previous request got a response and the table has not changed since.
     if (table.hash !== this.#hashAtRequest) this.#waitMs = options.syncPeriodMs;
@@ -181,7 +184,7 @@ export class AntiEntropy {
     // `minLengthFraction` is the fraction of a datagram to which an unencrypted request is padded. The responder limits
     // its response to a multiple of the request's size, so a full datagram allows the longest one.
     this.#outbox.sendRequest(
-      { ...peer, minLengthFraction: 1 },
+      { ...peer, minLengthFraction: 1, isForAnyProject: isWelcome },
       introduces ? [selfAlive, sync] : [sync, selfAlive],
       out,
     );

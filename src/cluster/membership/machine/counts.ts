@@ -15,6 +15,7 @@ const zeroCounts = {
   'bytes-received': 0,
   'bytes-sent': 0,
   'drop-label': 0,
+  'drop-project': 0,
   'drop-version': 0,
   'drop-malformed': 0,
   'drop-sealed': 0,

@@ -73,8 +73,11 @@ export class Joiner {
     out.phaseChanged(phase, error);
   }
 
-  /** Sends `join` to each address. The first call starts the `joining` phase. */
-  contact(addresses: readonly string[], out: SwimEffects): void {
+  /**
+   * Sends `join` to each address. The first call starts the `joining` phase. A seed that the user has named (`isNamed`)
+   * may belong to another project.
+   */
+  contact(addresses: readonly string[], out: SwimEffects, isNamed = false): void {
     if (this.#phase === 'idle') this.enter('joining', undefined, out);
     if (this.#phase !== 'joining' && this.#phase !== 'up') return;
     const { self } = this.#deps.parts;
@@ -82,7 +85,7 @@ export class Joiner {
       this.isOwnSeed ||= address === self.life.address;
       if (address === self.life.address) continue;
       const join = { kind: 'join', nonce: this.#nonce, life: self.life, incarnation: self.incarnation } as const;
-      this.#deps.outbox.sendPadded(address, [join], out);
+      this.#deps.outbox.sendPadded(address, [join], out, isNamed);
     }
   }
 

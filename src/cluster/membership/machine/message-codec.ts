@@ -70,6 +70,7 @@ export function decodePart(kindNumber: number, reader: ByteReader): SwimMessage 
   else if (update !== undefined) message = decodeUpdate(update, reader);
   else if (table !== undefined) message = decodeTable(table, reader);
   else if (user !== undefined) message = decodeUser(user, reader);
+  else if (kindNumber === kindNumbers['project']) message = decodeProject(reader);
   else return 'unknown';
   return reader.ok && message !== undefined ? message : 'malformed';
 }
@@ -79,7 +80,8 @@ const scratch = new ByteWriter(1500);
 
 /**
  * The order of these four lists defines the wire format: the number of a kind is its position in their concatenation,
- * counted from 1. `ask` is SWIM's ping-req, and `gone` says that another node is now at the pinged address.
+ * counted from 1, and `project` follows them. `ask` is SWIM's ping-req, and `gone` says that another node is now at
+ * the pinged address.
  */
 const probeKinds = ['ping', 'ack', 'ask', 'nack', 'gone'] as const;
 /** Changes in the status of one member. */
@@ -96,7 +98,7 @@ type UserKind = (typeof userKinds)[number];
 type OfKind<Kind extends SwimMessage['kind']> = Extract<SwimMessage, { kind: Kind }>;
 
 const kindNumbers: Readonly<Record<string, number>> = Object.fromEntries(
-  [...probeKinds, ...updateKinds, ...tableKinds, ...userKinds].map((kind, index) => [kind, index + 1]),
+  [...probeKinds, ...updateKinds, ...tableKinds, ...userKinds, 'project'].map((kind, index) => [kind, index + 1]),
 );
 
 function encodeBody(writer: ByteWriter, message: SwimMessage): void {
@@ -106,6 +108,11 @@ function encodeBody(writer: ByteWriter, message: SwimMessage): void {
   }
   if (isUpdate(message)) {
     encodeUpdate(writer, message);
+    return;
+  }
+  if (message.kind === 'project') {
+    writer.u8(message.project.length);
+    for (const id of message.project) writer.u32(id);
     return;
   }
   if (message.kind !== 'spread' && message.kind !== 'direct') {
@@ -259,6 +266,10 @@ function decodeUser(kind: UserKind, reader: ByteReader): SwimMessage {
       ? { kind, name: readName(reader), epoch: readEpoch(reader), number: reader.varint() }
       : ({ kind } as const);
   return { ...origin, topic: reader.text(spreadTopicBytesMax), bytes: reader.block(spreadBytesMax) };
+}
+
+function decodeProject(reader: ByteReader): SwimMessage {
+  return { kind: 'project', project: Array.from({ length: reader.u8() }, () => reader.u32()) };
 }
 
 function decodeTable(kind: TableKind, reader: ByteReader): SwimMessage | undefined {

@@ -5,6 +5,7 @@
  * member raises to override reports that it is suspect or has failed. `seq` matches a response to its request. A relay
  * is a member that pings another one on behalf of a node whose own ping got no response.
  */
+import type { Project } from '../../../base/project.ts';
 import type { MemberStatus, TableDigest } from '../api.ts';
 import type { MemberGeneration } from './catalogue.ts';
 
@@ -27,7 +28,8 @@ export type SwimMessage =
   | MetadataMessage
   | PadMessage
   | SpreadMessage
-  | DirectMessage;
+  | DirectMessage
+  | ProjectMessage;
 
 /** Probes one generation of a member. The response is `ack`, or `gone` if another node is at the address. */
 export interface PingMessage {
@@ -195,6 +197,12 @@ export interface PadMessage {
   readonly kind: 'pad';
   /** Number of padding bytes. */
   readonly bytes: number;
+}
+
+/** The project of the sender. It comes first, and applies to the other parts of its datagram. */
+export interface ProjectMessage {
+  readonly kind: 'project';
+  readonly project: Project;
 }
 
 /** An application message for all members. Each origin numbers its messages. */

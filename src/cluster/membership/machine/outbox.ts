@@ -15,6 +15,10 @@ import type { SwimParts } from './swim-parts.ts';
  * Without a cluster key, an attacker could send short requests with a victim's address as the sender, so that long
  * responses flood the victim. To prevent this amplification, requests with long responses are padded, and gossip is
  * added to a response only if it goes to the member's known address.
+ *
+ * A datagram begins with this node's project, so that a node of another project ignores it. The three steps of a join
+ * through a named seed omit it (`isForAnyProject`): the `join`, the introduction after the `welcome`, and the members
+ * in the response. From then on, the two nodes know each other.
  */
 export class Outbox {
   readonly #parts: SwimParts;
@@ -97,8 +101,8 @@ export class Outbox {
   }
 
   /** Sends a request padded to a full datagram, so that a forged sender address cannot amplify traffic. */
-  sendPadded(address: string, messages: readonly SwimMessage[], out: SwimEffects): void {
-    this.#begin(-1);
+  sendPadded(address: string, messages: readonly SwimMessage[], out: SwimEffects, isForAnyProject = false): void {
+    this.#begin(-1, isForAnyProject);
     for (const message of messages) this.#writer.add(message);
     this.#pad(this.#writer.space);
     this.#send(address, out);
@@ -109,7 +113,7 @@ export class Outbox {
    * then limits its response to a multiple of the request's length.
    */
   sendRequest(to: RequestTarget, messages: readonly SwimMessage[], out: SwimEffects): void {
-    this.#begin(to.slot);
+    this.#begin(to.slot, to.isForAnyProject);
     for (const message of messages) this.#writer.add(message);
     const { datagramSeal, options } = this.#parts;
     const needsPadding = datagramSeal === undefined && to.minLengthFraction > 0;
@@ -127,8 +131,8 @@ export class Outbox {
   }
 
   /**
-   * Sends messages in as many datagrams as needed, up to `packetsMax`. Returns the numbers of messages and datagrams
-   * sent.
+   * Responds to a member, whatever its project, in as many datagrams as needed, up to `packetsMax`. Returns the numbers
+   * of messages and datagrams sent.
    */
   sendInBatches(
     to: { readonly address: string; readonly slot: number; readonly packetsMax: number },
@@ -137,13 +141,13 @@ export class Outbox {
   ): { readonly sent: number; readonly packets: number } {
     let sent = 0;
     let packets = 0;
-    this.#begin(to.slot);
+    this.#begin(to.slot, true);
     for (const message of messages) {
       if (!this.#writer.add(message)) {
         packets += 1;
         this.#send(to.address, out);
         if (packets >= to.packetsMax) return { sent, packets };
-        this.#begin(to.slot);
+        this.#begin(to.slot, true);
         this.#writer.add(message);
       }
       sent += 1;
@@ -164,12 +168,13 @@ export class Outbox {
   }
 
   /** Starts a datagram in the highest wire version that both this node and the recipient support. */
-  #begin(slot: number): void {
-    const { self, table } = this.#parts;
+  #begin(slot: number, isForAnyProject = false): void {
+    const { self, table, project } = this.#parts;
     const { wireMin, wireMax, name, epoch } = self.life;
     const recipientVersion = slot < 0 ? this.#unknownPeerVersion : table.generationOf(slot).wireMax;
     const version = Math.max(wireMin, Math.min(wireMax, recipientVersion));
     this.#writer.begin(version, name, epoch);
+    if (project.length > 0 && !isForAnyProject) this.#writer.add({ kind: 'project', project });
   }
 
   #addQueuedGossip(): void {
@@ -222,4 +227,6 @@ export interface RequestTarget {
   readonly slot: number;
   /** Without encryption, the request is padded to this fraction of a full datagram. 0 means no padding. */
   readonly minLengthFraction: number;
+  /** True if the recipient has welcomed this node, and so may belong to another project. */
+  readonly isForAnyProject?: boolean;
 }

@@ -1,6 +1,7 @@
 import { unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/clock.ts';
 import type { NodeId } from '../../../base/ids.ts';
+import { isOtherProject } from '../../../base/project.ts';
 import type { AntiEntropy, SyncPeer } from './anti-entropy.ts';
 import type { RestartCheck } from './restart-check.ts';
 import type { PrivateSuspicions } from './private-suspicions.ts';
@@ -41,6 +42,9 @@ export interface ReceiverDeps {
  * While the node is joining, only `ack`, `gone` (another node is at the pinged address), `join` and `welcome` are
  * handled. The pings of all components share one series of sequence numbers, so an `ack` or `gone` is offered to each
  * component in turn.
+ *
+ * A node of another project that is not a member can only probe and be probed, and respond to a join. It cannot change
+ * the member table, whether it has guessed this node's port or remembers it from a member that has stopped.
  *
  * A node that receives nothing at all does not gossip its suspicions, because its own network may be down. Any accepted
  * datagram ends these private suspicions.
@@ -110,7 +114,11 @@ export class Receiver {
     for (let message = this.#reader.next(); message !== undefined; message = this.#reader.next()) {
       if (message === 'unknown') counts['drop-unknown-part'] += 1;
       else if (message === 'malformed') counts['drop-malformed'] += 1;
-      else {
+      else if (message.kind === 'project') {
+        if (!isOtherProject(parts.project, message.project) || findSender(table, origin.head) >= 0) continue;
+        this.#dispatchFromOtherProject(now, { ...origin, slot: -1 }, out);
+        return;
+      } else {
         isAccused ||= isAccusationOf(self.life, message);
         this.#dispatch(now, { ...origin, slot: findSender(table, origin.head) }, message, out);
       }
@@ -120,6 +128,20 @@ export class Receiver {
     // may not reach the sender, or may have stopped carrying the refutation. The option `dogpile` enables this.
     const slot = findSender(table, origin.head);
     if (slot >= 0) outbox.sendAlive(slot, out);
+  }
+
+  /** Handles the rest of a datagram. The response to its `join` is an empty datagram, so that both nodes can report it. */
+  #dispatchFromOtherProject(now: MonotonicMs, sender: Sender, out: SwimEffects): void {
+    const { parts, outbox } = this.#deps;
+    const message = this.#reader.next();
+    if (typeof message === 'object' && message.kind !== 'project' && kindsForAnyProject.has(message.kind)) {
+      this.#dispatch(now, sender, message, out);
+      return;
+    }
+    parts.counts['drop-project'] += 1;
+    const isJoin = typeof message === 'object' && message.kind === 'join';
+    if (isJoin) outbox.toAddress(sender.address, -1, [], out);
+    if (isJoin || message === undefined) out.refused(sender.address, 'other-project');
   }
 
   /** Returns false, and counts the drop, if the sender is this node itself or is ignored. */
@@ -143,7 +165,7 @@ export class Receiver {
     }
   }
 
-  #dispatch(now: MonotonicMs, sender: Sender, message: SwimMessage, out: SwimEffects): void {
+  #dispatch(now: MonotonicMs, sender: Sender, message: PartMessage, out: SwimEffects): void {
     const { joiner } = this.#deps;
     if (message.kind === 'ack') this.#onAck(now, sender, message, out);
     else if (message.kind === 'gone') this.#onGone(now, message.seq, out);
@@ -239,7 +261,8 @@ export class Receiver {
   }
 }
 
-type AfterJoinMessage = Exclude<SwimMessage, { kind: 'ack' | 'gone' | 'join' | 'welcome' | 'pad' }>;
+type PartMessage = Exclude<SwimMessage, { kind: 'project' }>;
+type AfterJoinMessage = Exclude<PartMessage, { kind: 'ack' | 'gone' | 'join' | 'welcome' | 'pad' }>;
 
 /** The source of a datagram. Its `slot` is the result of `findSender`, so -1 for an unknown node. */
 interface Sender extends SyncPeer {
@@ -271,6 +294,12 @@ const foreignReasons: ReadonlyMap<string, ForeignReason> = new Map([
   ['plain', 'has-no-key'],
   ['sealed', 'has-a-key'],
 ]);
+
+/**
+ * What counts from a node of another project. Each is the first message of its datagram. A `welcome` means that the
+ * sender has accepted this node's join, and the checks of a name or a restart probe nodes that are not members yet.
+ */
+const kindsForAnyProject: ReadonlySet<SwimMessage['kind']> = new Set(['welcome', 'ping', 'ack', 'gone']);
 
 const noRecords: readonly RecordMessage[] = [];
 /** Length of a version notice, the response to a datagram whose version this node cannot read. */

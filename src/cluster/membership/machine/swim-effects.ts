@@ -13,9 +13,9 @@ export type SwimError =
 
 /**
  * Why another node's datagrams are rejected: its label (the name that keeps clusters apart) or cluster key differs, or
- * only one side has a key.
+ * only one side has a key, or it belongs to another project.
  */
-export type ForeignReason = 'other-label' | 'other-key' | 'has-no-key' | 'has-a-key';
+export type ForeignReason = 'other-label' | 'other-key' | 'has-no-key' | 'has-a-key' | 'other-project';
 
 /** Side effects of the SWIM state machine, implemented by its driver. These methods MUST NOT call the state machine. */
 export interface SwimEffects {

@@ -1,4 +1,5 @@
 import type { MonotonicMs } from '../../../base/clock.ts';
+import type { Project } from '../../../base/project.ts';
 import type { Random } from '../../../base/random.ts';
 import type { GossipMessage } from '../api.ts';
 import { AntiEntropy } from './anti-entropy.ts';
@@ -35,6 +36,8 @@ import { SwimView } from './view.ts';
 export interface SwimSetup {
   readonly options: SwimOptions;
   readonly identity: SwimIdentity;
+  /** Nodes of other projects become members only through a seed that one of them names. @defaultValue none */
+  readonly project?: Project;
   readonly random: Random;
   /** Storage of member names and generations, which the nodes of a simulation can share. @defaultValue a new one */
   readonly catalogue?: MemberCatalogue;
@@ -160,6 +163,7 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
     options,
     random,
     self,
+    project: setup.project ?? [],
     table,
     updateQueue: new Dissemination(options.retransmitFactor, options.gossipQueueMax, freshness),
     broadcastQueue: new Dissemination(options.retransmitFactor, spreadsMax, freshness),

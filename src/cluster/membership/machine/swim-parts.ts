@@ -1,4 +1,5 @@
 import type { MonotonicMs } from '../../../base/clock.ts';
+import type { Project } from '../../../base/project.ts';
 import type { Random } from '../../../base/random.ts';
 import type { DatagramSeal } from './datagram-seal.ts';
 import type { SwimCounts } from './counts.ts';
@@ -17,6 +18,7 @@ import type { Suspicions } from './suspicion.ts';
 export interface SwimParts {
   readonly options: SwimOptions;
   readonly self: SelfState;
+  readonly project: Project;
   readonly table: MemberTable;
   readonly random: Random;
   /** Queue of membership updates to gossip. */

@@ -105,9 +105,9 @@ export class SwimMachine {
     return Math.min(prober.nextAt, gossipAt, sweepAt, syncAt, others);
   }
 
-  /** Sends `join` to these addresses: to join the cluster, and later to reconnect to lost members. */
-  contact(addresses: readonly string[], out: SwimEffects): void {
-    this.#engine.joiner.contact(addresses, out);
+  /** Sends `join` to these seeds. Those that the user has named (`isNamed`) may belong to another project. */
+  contact(addresses: readonly string[], out: SwimEffects, isNamed = false): void {
+    this.#engine.joiner.contact(addresses, out, isNamed);
   }
 
   /** Enters `up` as the first node, without waiting for a seed to respond. */

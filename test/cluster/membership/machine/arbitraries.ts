@@ -78,5 +78,6 @@ export const anyMessage: fc.Arbitrary<SwimMessage> = fc.oneof(
     offset: count,
     bytes: fc.uint8Array({ maxLength: 1024 }),
   }),
+  plain({ kind: fc.constant('project' as const), project: fc.array(hash, { maxLength: 3 }) }),
   plain({ kind: fc.constant('pad' as const), bytes: fc.nat({ max: 1000 }) }),
 );
