@@ -27,7 +27,7 @@ import {
   versionHeader,
 } from './event-conversion.ts';
 import type { BusObservable } from './observe.ts';
-import { decodeWith, hasStandard, type StandardSchema, type TypedSchema } from './schema.ts';
+import { decodeWith, filterWith, hasStandard, type StandardSchema, type TypedSchema } from './schema.ts';
 
 /** The union of the placeholder names in a topic template. */
 export type TopicNames<Topic extends string> = Topic extends `${string}{${infer Name}}${infer Rest}`
@@ -77,8 +77,8 @@ type Consumed<Consumer, Names extends string, Value> = Consumer extends AsyncIte
 
 /**
  * A kind of event. `bus` is the bus of a node; `publish` and `subscribe` also take the client of `scalebus/browser`. A
- * sender checks the value, fails with `invalid-value`, and sends it as it is. A receiver checks it again and gets what
- * the schema returns.
+ * sender checks the value, fails with `invalid-value`, and sends it without the fields that the schema does not keep.
+ * A receiver checks it again and gets what the schema returns.
  */
 export interface EventDefinition<Names extends string, In, Out> extends EventDescription {
   publish<Options, Result>(
@@ -130,7 +130,7 @@ export interface EventDefinition<Names extends string, In, Out> extends EventDes
 
 /** Options of `defineEvent`. */
 export interface EventOptions<In, Out> {
-  /** Checks each value. It must be synchronous. @defaultValue no check */
+  /** Checks each value, and selects the fields that are sent. It must be synchronous. @defaultValue no check */
   readonly schema?: TypedSchema<In, Out>;
   /** Describes the event in the AsyncAPI document. */
   readonly description?: string;
@@ -185,7 +185,7 @@ export function defineEvent(
   if (version !== undefined && !/^\d+\.\d+\.\d+\S{0,64}$/.test(version)) {
     throw optionError('version', "give a semantic version such as '1.0.0'", version);
   }
-  return { topic, schema, description, ...createMethods({ ...options, topic }, decodeWith(schema)) };
+  return { topic, schema, description, ...createMethods({ ...options, topic }, schema) };
 }
 
 /** Validates a topic template without `parsePattern`, which would make up an eighth of the browser client. */
@@ -202,7 +202,8 @@ function checkTopic(topic: unknown): void {
 const anyValue: StandardSchema = { '~standard': { validate: (value) => ({ value }) } };
 
 /** Implements the methods of `EventDefinition`, untyped. */
-function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unknown): object {
+function createMethods(declared: DeclaredEvent, schema: StandardSchema): object {
+  const [decode, filter] = [decodeWith(schema), filterWith(schema)];
   const { topic, version, strictVersions } = declared;
   const receiver: ReceiverVersion = { pattern: topic.replaceAll(placeholder, '*'), version, strictVersions };
   const withVersion = (options?: PublishOptions): PublishOptions | undefined =>
@@ -215,10 +216,10 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
     if (events.size < declaredMax) events.set(topic, declared);
     return bus;
   };
-  const validateAndFillTopic = (names: object, value: unknown): string => {
+  const toSent = (names: object, value: unknown): [topic: string, value: unknown] => {
     try {
-      decode(value);
-      return topic.replaceAll(placeholder, (_all, name: string) => toSegment(names, name));
+      const filtered = filter(value);
+      return [topic.replaceAll(placeholder, (_all, name: string) => toSegment(names, name)), filtered];
     } catch (error) {
       if (error instanceof ClusterError) Reflect.defineProperty(error, invalidEventKey, {});
       throw error;
@@ -242,10 +243,12 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
   };
   return {
     declare: (bus: object) => void declare(bus),
-    publish: (bus: Target, names: object, value: unknown, options?: object) =>
-      declare(bus).publish(validateAndFillTopic(names, value), value, withVersion(options)),
+    publish: (bus: Target, names: object, value: unknown, options?: object) => {
+      const [filledTopic, filtered] = toSent(names, value);
+      return declare(bus).publish(filledTopic, filtered, withVersion(options));
+    },
     publishConfirmed: async (bus: Target, names: object, value: unknown, options?: object) =>
-      declare(bus).publishConfirmed(validateAndFillTopic(names, value), value, withVersion(options)),
+      declare(bus).publishConfirmed(...toSent(names, value), withVersion(options)),
     subscribe: (bus: Target, handler: EventHandler, options?: object) => {
       const [pattern, rest, convert] = toSubscription(options);
       return declare(bus).subscribe(pattern, (event: BusEvent) => handler(convert(event)), rest);
@@ -254,8 +257,10 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
       const [pattern, rest, convert] = toSubscription(options);
       return declare(bus).observe(pattern, { ...rest, [conversionKey]: convert });
     },
-    append: async (stream: Target, names: object, value: unknown, options?: object) =>
-      stream.append(value, { ...withVersion(options), topic: validateAndFillTopic(names, value) }),
+    append: async (stream: Target, names: object, value: unknown, options?: object) => {
+      const [filledTopic, filtered] = toSent(names, value);
+      return stream.append(filtered, { ...withVersion(options), topic: filledTopic });
+    },
     read: (stream: Target, options?: object) => stream.read(toStreamOptions(options)),
     consumer: (stream: Target, name: string, options?: object) => stream.consumer(name, toStreamOptions(options)),
   };

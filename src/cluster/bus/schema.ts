@@ -1,5 +1,6 @@
 import { ClusterError } from '../../base/errors.ts';
 import { optionError } from '../../base/option-checks.ts';
+import { type Parsed, SchemaFilter } from '../../base/schema-filter.ts';
 import { isThenable } from '../../base/thenable.ts';
 import type { validateValue } from '../../io/codec/validate-value.ts';
 
@@ -52,11 +53,8 @@ export function decodeWith(schema: StandardSchema): (value: unknown) => unknown 
     throw optionError('schema', 'give a schema of a Standard Schema library, such as zod, valibot or arktype', schema);
   }
   return (value) => {
-    const validate: typeof validateValue | undefined = Reflect.get(globalThis, validatorKey);
-    const result = validate?.<SchemaResult>(schema, value) ?? schema['~standard'].validate(value);
-    if (isThenable(result)) {
-      // The result is not needed; this avoids an unhandled rejection.
-      Promise.resolve(result).catch(() => undefined);
+    const result = validateSync(schema, value);
+    if (result === undefined) {
       throw new ClusterError(
         'invalid-value',
         'the schema validates asynchronously; a subscription needs one that validates synchronously',
@@ -69,6 +67,30 @@ export function decodeWith(schema: StandardSchema): (value: unknown) => unknown 
       details,
     });
   };
+}
+
+/**
+ * Makes the function of a sender: it checks a value like `decodeWith`, and returns it without the fields that the schema
+ * does not keep.
+ */
+export function filterWith(schema: StandardSchema): (value: unknown) => unknown {
+  const decode = decodeWith(schema);
+  const filter = new SchemaFilter();
+  const parse = (candidate: unknown): Parsed => {
+    const result = validateSync(schema, candidate);
+    return result === undefined || result.issues ? undefined : result;
+  };
+  return (value) => filter.apply(value, decode(value), parse);
+}
+
+/** Returns `undefined` if the schema returns a promise. */
+function validateSync(schema: StandardSchema, value: unknown): SchemaResult | undefined {
+  const validate: typeof validateValue | undefined = Reflect.get(globalThis, validatorKey);
+  const result = validate?.<SchemaResult>(schema, value) ?? schema['~standard'].validate(value);
+  if (!isThenable(result)) return result;
+  // The result is not needed; this avoids an unhandled rejection.
+  Promise.resolve(result).catch(() => undefined);
+  return undefined;
 }
 
 /** Checks whether a value has the `~standard` property of Standard Schema. */

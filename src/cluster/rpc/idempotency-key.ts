@@ -15,11 +15,12 @@ export interface KeyedCall {
   /** The input before validation, because a schema may fill in a different default each time. */
   readonly input: unknown;
   /**
-   * The method's input schema, how long its responses are stored (`keepAnswersMs`), and the function that scopes its
+   * The method's schemas, how long its responses are stored (`keepAnswersMs`), and the function that scopes its
    * keys, for example by user.
    */
   readonly method: {
     readonly input?: StandardSchemaV1 | undefined;
+    readonly output?: StandardSchemaV1 | undefined;
     readonly idempotent: boolean;
     readonly keepAnswersMs: number;
     readonly keyScope?: RegisterOptions['keyScope'];

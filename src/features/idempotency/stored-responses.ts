@@ -1,4 +1,5 @@
 import { lastValueFrom } from 'rxjs/internal/lastValueFrom';
+import { filterValue } from '../../cluster/rpc/serving/schema-check.ts';
 import { Observable } from 'rxjs/internal/Observable';
 import { takeUntil } from 'rxjs/internal/operators/takeUntil';
 import { isObservable } from 'rxjs/internal/util/isObservable';
@@ -199,7 +200,7 @@ export class StoredResponses {
       await this.#end(attempt, isNotExecuted(thrown) ? undefined : thrownToOutcome(thrown, this.#deps.node));
       throw thrown;
     }
-    await this.#end(attempt, valueToOutcome(value));
+    await this.#end(attempt, valueToOutcome(await toStoredValue(call, value)));
     return value;
   }
 
@@ -287,6 +288,12 @@ function thrownToOutcome(thrown: unknown, node: string): Outcome {
   const text = bytesToText(writeErrorBody(error, { node, exposeStacks: false }, findMarksAtServer(error)));
   // An error that the service's contract declares has a `code` in its details.
   return { kind: typeof readField(error.details, 'code') === 'string' ? 'declared' : 'error', text };
+}
+
+/** Omits the fields that the output schema does not keep. The call applies that schema again to a replayed value. */
+function toStoredValue({ method: { output } }: KeyedCall, value: unknown): unknown {
+  // The call reports an invalid output itself, and a repetition must fail in the same way.
+  return output === undefined ? value : filterValue(output, value, 'output').catch(() => value);
 }
 
 function valueToOutcome(value: unknown): Outcome {

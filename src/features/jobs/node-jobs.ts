@@ -1,4 +1,4 @@
-import { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
+import { filterValue } from '../../cluster/rpc/serving/schema-check.ts';
 import { read as readOptions } from '../../config/read.ts';
 import { onAbort, unlessAborted } from '../../base/abort-listener.ts';
 import { after } from '../../base/clock.ts';
@@ -168,8 +168,12 @@ export class NodeJobs implements Jobs {
       let change: StartChange;
       try {
         change = this.#toStartChange(run, headers);
-        // Validate the input in the form in which the handler will receive it, after encoding and decoding.
-        if (schema !== undefined) await checkValue(schema, toReceived(run.input), `the input of ${name}`);
+        if (schema !== undefined) {
+          // Validate the input in the form in which the handler will receive it, after encoding and decoding.
+          const received = toReceived(run.input);
+          const input = await filterValue(schema, received, `the input of ${name}`);
+          if (input !== received) change = this.#toStartChange({ ...run, input }, headers);
+        }
       } catch (error) {
         throw runs.length === 1 ? error : addRunToError(error, run, keys.length);
       }
@@ -393,7 +397,7 @@ export class NodeJobs implements Jobs {
     const key = keyOf(id);
     if (priority !== undefined) checkInteger('priority', priority, -priorityMax, priorityMax);
     const dueAtMs = Object.keys(time).length === 0 ? undefined : this.#findDueAtMs(time, 'start');
-    // The input is stored as it was given, because each attempt applies the schema again.
+    // The input is stored without the schema's conversions, because each attempt applies the schema again.
     const { json, packed, needsStream } = inputToJobValue(input);
     const createdAtMs = this.#deps.clock.wallMs();
     return {

@@ -1,5 +1,6 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { ClusterError } from '../../../base/errors.ts';
+import { SchemaFilter } from '../../../base/schema-filter.ts';
 import { isThenable } from '../../../base/thenable.ts';
 import { validateValue } from '../../../io/codec/validate-value.ts';
 
@@ -15,6 +16,7 @@ type Result = StandardSchemaV1.Result<unknown>;
 /** Maximum number of issues in one error. */
 const issuesMax = 32;
 
+const filters = new WeakMap<StandardSchemaV1, SchemaFilter>();
 const finalErrors = new WeakMap<ClusterError, Promise<unknown>>();
 
 /**
@@ -25,6 +27,19 @@ const finalErrors = new WeakMap<ClusterError, Promise<unknown>>();
 export function checkValue(schema: StandardSchemaV1, value: unknown, what: string): unknown {
   const result = validateValue<Result>(schema, value);
   return isThenable(result) ? result.then((late) => unwrapResult(late, what)) : unwrapResult(result, what);
+}
+
+/**
+ * Checks a value like `checkValue`, and returns it without the fields that the schema does not keep. Use it for a value
+ * that is stored, and to which the schema is applied again later.
+ */
+export async function filterValue(schema: StandardSchemaV1, value: unknown, what: string): Promise<unknown> {
+  const filter = filters.get(schema) ?? new SchemaFilter();
+  filters.set(schema, filter);
+  return filter.applyAsync(value, await checkValue(schema, value, what), async (candidate) => {
+    const result = await validateValue<Result>(schema, candidate);
+    return result.issues ? undefined : result;
+  });
 }
 
 /** Like `checkValue`, for callers that cannot wait: an asynchronous schema is rejected. */
