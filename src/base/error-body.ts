@@ -11,10 +11,11 @@ import {
 import { addMarks, type ErrorMarks, marksOf, readMarks } from './error-marks.ts';
 import { stringify } from './plain-json.ts';
 import { bytesToText, textToBytes } from './text.ts';
+import { remoteStackName, toExpectation, toReceivedCause } from './unexpected-errors.ts';
 
 /**
  * Errors on the wire: JSON in the data of an RSocket ERROR frame, readable by any client.
- * `{ code, message, node, details?, stack?, causes?: [{ name, message, stack? }], blame?, retried? }`
+ * `{ code, message, node, details?, stack?, causes?: [{ name, message, stack? }], blame?, retried?, deliberate?, logId? }`
  */
 
 /** The node that sends an error. */
@@ -46,6 +47,7 @@ export function writeErrorBody(
     message: withoutCode(errorText(error)).slice(0, messageLengthMax),
     node: error.node ?? origin.node,
     ...marks,
+    ...toExpectation(error),
   };
   const details = toSendableDetails(error.details);
   if (details !== undefined) body['details'] = details;
@@ -88,7 +90,7 @@ export function readErrorBody({ data, node, ran, code }: ErrorFrame): ClusterErr
     node: originNode,
     ran,
     details: body['details'],
-    cause: buildCauses(body),
+    cause: toReceivedCause(errorCode, message, body, buildCauses(body)),
   });
   return addMarks(error, readMarks(body));
 }
@@ -146,7 +148,7 @@ function buildCauses(body: Readonly<Record<string, unknown>>): Error | undefined
   const sentCauses: readonly unknown[] = Array.isArray(body['causes']) ? body['causes'].slice(0, causesMax) : [];
   // The stack of the remote error itself becomes the first cause, because the rebuilt error has a local stack.
   const remoteStackCause =
-    typeof body['stack'] === 'string' ? [{ name: 'RemoteError', message: '', stack: body['stack'] }] : [];
+    typeof body['stack'] === 'string' ? [{ name: remoteStackName, message: '', stack: body['stack'] }] : [];
   return [...remoteStackCause, ...sentCauses].toReversed().reduce<Error | undefined>((inner, item) => {
     const part = isRecord(item) ? item : {};
     const error = new Error(toTruncatedString(part['message']), inner === undefined ? undefined : { cause: inner });

@@ -8,6 +8,7 @@ import { errorText, errorToLogText, isError, readField } from './errors.ts';
 import { escapeControls } from './log-text.ts';
 import { createLogger, type LogFields, type Logger } from './logger.ts';
 import { KeyLimit, WindowLimit } from './time/rate-limit.ts';
+import { findLogId } from './unexpected-errors.ts';
 
 const bugMessage = 'a handler threw: correct it, or throw a ClusterError if the error is its response';
 const periodMs = 60_000;
@@ -46,10 +47,16 @@ export function thrownToFields(error: unknown): LogFields {
  * it repeats.
  */
 export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown): void {
-  if (isDeliberate(unwrapHandlerError(error))) return;
+  const bug = unwrapHandlerError(error);
+  if (isDeliberate(bug)) return;
+  const logId = findLogId(bug);
   // Log only the message of a thrown object that is no error. An HTTP response, for example, may contain secrets, and
   // subscribers of the log get all fields.
-  logger.error(bugMessage, { ...fields, ...thrownToFields(isError(error) ? error : errorText(error)) });
+  logger.error(bugMessage, {
+    ...fields,
+    ...(logId && { logId }),
+    ...thrownToFields(isError(error) ? error : errorText(error)),
+  });
 }
 
 /**

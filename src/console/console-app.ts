@@ -8,7 +8,7 @@ import { CancelSource } from '../base/cancel.ts';
 import { tenantTurnsOf } from '../cluster/bus/tenant-turns.ts';
 import { after } from '../base/clock.ts';
 import { isServerError } from '../base/error-marks.ts';
-import { ClusterError, errorText } from '../base/errors.ts';
+import { ClusterError, errorText, isError, readField } from '../base/errors.ts';
 import { toObjectBytes } from '../base/heap-bytes.ts';
 import { findJsonHeapBytes } from '../base/json-size.ts';
 import { waitMaxMs } from '../base/limits.ts';
@@ -162,9 +162,11 @@ export class ConsoleApp {
   async respond(request: ConsoleRequest, pending?: PendingBody): Promise<ConsoleResponse> {
     const { logger, metrics } = this.#parts;
     const response = await this.#dispatch(request, pending).catch((error: unknown) => {
-      const failed = errorToResponse(error);
+      const sent = this.#hide(error);
+      const failed = errorToResponse(sent);
+      const isLogged = isServerError(error) || readField(sent.details, 'logId') !== undefined;
       // `request.gone` is cancelled when the client disconnects. A handler's node has logged a server error already.
-      if (failed.status === 500 && !request.gone.cancelled && !isServerError(error)) {
+      if (failed.status === 500 && !request.gone.cancelled && !isLogged) {
         logger.warn('an HTTP request failed', { path: request.path.slice(0, 200), error });
       }
       return failed;
@@ -174,6 +176,8 @@ export class ConsoleApp {
     consoleMetrics.requests.in(metrics, { status }).add();
     return response;
   }
+
+  readonly #hide = (error: unknown): ClusterError => this.#parts.node.rpc.outsiderErrors.hide(error);
 
   /** True once the node has begun to stop, so that clients should take their next request elsewhere. */
   get isStopping(): boolean {
@@ -440,7 +444,9 @@ export class ConsoleApp {
       run: async (send, gone) => {
         const end = new CancelSource();
         const fail = (error: unknown): void => {
-          if (!end.cancelled) send(toMessage('failed', { message: errorText(error) }));
+          if (!end.cancelled) {
+            send(toMessage('failed', { message: errorText(isError(error) ? this.#hide(error) : error) }));
+          }
           end.cancel(error);
         };
         const check = (): Promise<unknown> =>
@@ -454,7 +460,7 @@ export class ConsoleApp {
         // Lets the node end this response as a last resort when its heap is nearly full.
         quotaUsage.allowClosing(fail);
         try {
-          await run(send, end);
+          await run(send, end, this.#hide);
         } catch (error) {
           fail(error);
         }

@@ -25,6 +25,7 @@ function toTenantRpc({ rpc }: ConsoleNode, tenant: string, operations: readonly 
     return rule;
   };
   const allowed = {
+    outsiderErrors: rpc.outsiderErrors,
     instances: (service: string) => rpc.instances(service),
     async invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown> {
       try {
@@ -66,8 +67,10 @@ function toTenantRpc({ rpc }: ConsoleNode, tenant: string, operations: readonly 
  * `TypeError` for a malformed input.
  */
 function toTenantError(tenant: string, error: unknown): ClusterError {
-  const { code, message, details, ran } = ClusterError.from(error, 'invalid-value');
+  const { code, message, details, ran, cause } = ClusterError.from(error, 'invalid-value');
   return new ClusterError(code, stripTenantPrefixes(tenant, withoutCode(message)), {
+    // The cause shows whether the error is unexpected.
+    cause,
     ...(details !== undefined && { details: JSON.parse(stripTenantPrefixes(tenant, toJson(details))) }),
     ...(ran !== undefined && { ran }),
   });

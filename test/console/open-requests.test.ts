@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { OutsiderErrors } from '../../src/base/outsider-errors.ts';
+import { silentLogger } from '../../src/base/logger.ts';
 import { Usage } from '../../src/cluster/access/usage.ts';
 import type { ConsoleResponse } from '../../src/console/http-message.ts';
 import { openConsole } from '../../src/console/open-console.ts';
@@ -89,6 +91,7 @@ describe('the open requests of a login', function suite() {
       rpc: {
         invoke: () => new Promise<void>((resolve) => void answers.push(resolve)),
         invokeStream: () => assert.fail('no stream'),
+        outsiderErrors: new OutsiderErrors(new Simulator({ seed: 1 }), silentLogger, false),
       },
       isAllowed: () => true,
       isForEdge: true,

@@ -1,4 +1,5 @@
 import { deepEqual, equal, fail, ok, throws } from 'node:assert/strict';
+import { OutsiderErrors } from '../../src/base/outsider-errors.ts';
 import { mock } from 'node:test';
 import * as fc from 'fast-check';
 import { Caller } from '../../src/node/logins/caller.ts';
@@ -22,6 +23,8 @@ import type { HeapReading } from '../../src/cluster/access/heap-guard.ts';
 import { Usage } from '../../src/cluster/access/usage.ts';
 import { UnreadBytes } from '../../src/io/transport/unread-bytes.ts';
 import { sentToText } from './sent-text.ts';
+
+const outsiderErrors = new OutsiderErrors(new Simulator({ seed: 1 }), silentLogger, false);
 
 function open(unread = new UnreadBytes(Infinity)) {
   const clock = new Simulator({ seed: 1 });
@@ -54,6 +57,7 @@ function open(unread = new UnreadBytes(Infinity)) {
   const collect = (share: number): void => onCollected?.({ liveBytes: share * limitBytes, limitBytes });
   const parts = {
     node: {
+      rpc: { outsiderErrors },
       name: 'n',
       bus,
       startup: { parts: () => [{ name: 'resources', state: login.resources }] },
@@ -185,7 +189,7 @@ describe('the connection of a WebSocket client', () => {
     async function* invokeStream(): AsyncIterable<string> {
       yield* await Promise.resolve(texts);
     }
-    Object.assign(parts.node, { rpc: { instances: () => [], invokeStream } });
+    Object.assign(parts.node, { rpc: { outsiderErrors, instances: () => [], invokeStream } });
     const ids = [2, 3, 4, 5, 6, 7, 8, 9];
     const send = socket.send.bind(socket);
     const itemsOfTurns: number[] = [];
@@ -508,7 +512,7 @@ describe('the connection of a WebSocket client', () => {
     const { parts, say } = await subscribed();
     const seen: unknown[] = [];
     const invoke = async (...given: { headers?: object }[]) => seen.push(given[3]?.headers);
-    Object.assign(parts.node, { rpc: { instances: () => [], invoke } });
+    Object.assign(parts.node, { rpc: { outsiderErrors, instances: () => [], invoke } });
     const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
     await say({ type: 'call', id: 2, service: 's', method: 'm', headers: { traceparent } });
     deepEqual(seen, [{ traceparent, 'scalebus-user': 'ann' }]);

@@ -35,7 +35,7 @@ const outcomes = [
   /^null$/,
   /^billing$/,
   /^BadRequestException 400 \[invalid-value\] .*count/,
-  /^InternalServiceException 502 \[remote\] .*the count is negative/,
+  /^InternalServiceException 502 \[remote\] an unexpected error occurred \(log id/,
   /^BadRequestException 409 \[conflict\] sold-out/,
   /^ServiceUnavailableException 503 .*unknown is not served/,
 ];

@@ -73,7 +73,7 @@ describe('Java programs', function javaPrograms() {
     assert.equal(await java.readLine(), 'Order[item=tea, count=4]');
     assert.equal(await java.readLine(), '1000');
     assert.equal(await java.readLine(), '[Order[item=tea, count=4], Order[item=jam, count=10]]');
-    assert.match(await java.readLine(), /the count is negative/);
+    assert.match(await java.readLine(), /an unexpected error occurred \(log id/);
     assert.deepEqual(await noted, { item: 'tea', count: 2 });
   });
 

@@ -1,4 +1,5 @@
 import type { CancelToken } from '../../base/cancel.ts';
+import type { OutsiderErrors } from '../../base/outsider-errors.ts';
 import type { ClusterError } from '../../base/errors.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import type { HeldItems } from '../access/held-items.ts';
@@ -55,6 +56,8 @@ export interface RpcApi {
   invokeStream(service: string, method: string, input: unknown, options?: InvokeOptions): AsyncIterable<unknown>;
   instances(service?: string): readonly ServiceInstance[];
   listen(listener: (event: InstanceEvent) => void): Unlisten;
+  /** @internal Every error for a client or an edge passes through this. */
+  readonly outsiderErrors: OutsiderErrors;
 }
 
 /** Options of a call by name. */

@@ -1,6 +1,7 @@
 import { Observable } from 'rxjs/internal/Observable';
 import type { Clock } from '../../base/clock.ts';
 import { logHandlerBug, thrownToFields } from '../../base/handler-bugs.ts';
+import { OutsiderErrors } from '../../base/outsider-errors.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import { LiveList } from '../../base/collections/live-list.ts';
@@ -128,6 +129,7 @@ export interface NodeRpcDeps {
 export class NodeRpc implements RpcManager, Startable {
   readonly partName: string = 'rpc';
   readonly contexts: NodeContexts | undefined;
+  readonly outsiderErrors: OutsiderErrors;
   readonly #deps: NodeRpcDeps;
   readonly #options: ResolvedRpcOptions;
   readonly #metrics: RpcMetrics;
@@ -173,6 +175,8 @@ export class NodeRpc implements RpcManager, Startable {
     this.#options = this.contexts === undefined ? resolved : withContexts(resolved, this.contexts);
     this.#scope = scope;
     const origin = { node: links.self.name, exposeStacks: this.#options.exposeStacks };
+    const outsiderErrors = new OutsiderErrors(clock, logger, origin.exposeStacks);
+    this.outsiderErrors = outsiderErrors;
     this.#serving = {
       clock,
       cachedClock: turn,
@@ -203,7 +207,7 @@ export class NodeRpc implements RpcManager, Startable {
     const forward: RpcServerDeps['findForwarder'] = (route) => findForwarder(this.#clients, route, deps.usage);
     const forClients = { foreignCodecs, accounts, forwardsClients, findForwarder: forward };
     this.#server = new RpcServer(
-      { links, codec, linkCodecs: values, shared: this.#serving, origin, ...forClients },
+      { links, codec, linkCodecs: values, shared: this.#serving, origin: { ...origin, outsiderErrors }, ...forClients },
       this.#options,
     );
     this.#calling = {

@@ -64,7 +64,7 @@ export const rpcFields = fields({
    * a call goes to an older instance, which may drop its new fields, and the node logs a warning.
    */
   strictVersions: boolean({ defaultValue: false }),
-  /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
+  /** Sends the stack traces of handlers to callers, RSocket clients included, and shows unexpected errors to clients and edges. @defaultValue `exposeStacks` of the node */
   exposeStacks: boolean(),
   /** Refuses inputs, responses and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node enables it. @defaultValue false */
   checkValues: boolean(),

@@ -147,7 +147,7 @@ export class SocketSession {
       if (!end.cancelled) send(json);
       if (type === 'subscribe') return;
     } catch (cause) {
-      const error = errorToBody(cause);
+      const error = errorToBody(this.#parts.node.rpc.outsiderErrors.hide(cause));
       auditResult = error.code;
       if (!end.cancelled) send({ type: 'error', id, error });
     }

@@ -109,6 +109,7 @@ function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, hub: HubP
   const link: LiveLink = new LiveLink({
     ...parts,
     principal,
+    outsiderErrors: host.clusterParts.rpc.outsiderErrors,
     outboxReceiver: new OutboxReceiver(host, {
       edge: principal,
       respond: (response) => queue.push(response),

@@ -1,4 +1,5 @@
 import type { CancelToken } from '../../base/cancel.ts';
+import type { OutsiderErrors } from '../../base/outsider-errors.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { normalizeTopic } from '../../base/topic.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -72,6 +73,8 @@ export interface LiveLinkParts {
    * hub, and the prefix is removed from requests to the edge.
    */
   readonly principal?: Principal;
+  /** Hides unexpected errors from the edge. Set only on the hub side. */
+  readonly outsiderErrors?: OutsiderErrors;
   /** Quotas of the edge. Set only on the hub side. */
   readonly quotas?: EdgeQuotas;
   /** Adapts requests from the hub before they are passed on. Set only on the edge side. */
@@ -294,7 +297,7 @@ export class LiveLink {
       const { value, headers } = response;
       send(withPackedPart({ kind: 'answer', id, value, headers }, value, SharedEvent.findPacked(response)));
     } catch (error) {
-      send(errorToRefusal(id, error));
+      send(errorToRefusal(id, this.#parts.outsiderErrors?.hide(error) ?? error));
     } finally {
       release?.();
     }

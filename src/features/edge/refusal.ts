@@ -1,9 +1,10 @@
 import { toSendableDetails } from '../../base/error-body.ts';
 import { addMarks, type ErrorMarks, marksOf, readMarks } from '../../base/error-marks.ts';
 import { ClusterError, isErrorCode, withoutCode } from '../../base/errors.ts';
+import { type Expectation, toExpectation, toReceivedCause } from '../../base/unexpected-errors.ts';
 
 /** Wire form of an error on the link between an edge and its hub. */
-export interface Refusal extends ErrorMarks {
+export interface Refusal extends ErrorMarks, Expectation {
   readonly kind: 'refusal';
   /** Id of the request or call that failed. */
   readonly id: number;
@@ -23,6 +24,7 @@ export function errorToRefusal(id: number, error: unknown): Refusal {
     text: known.message,
     ...(details !== undefined && { details }),
     ...marksOf(known),
+    ...toExpectation(known),
   };
 }
 
@@ -30,6 +32,7 @@ export function errorToRefusal(id: number, error: unknown): Refusal {
 export function refusalToError(refusal: Refusal): ClusterError {
   const { code, text } = refusal;
   const details = toSendableDetails(refusal.details);
-  const error = new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text), { details });
+  const [knownCode, message] = [isErrorCode(code) ? code : 'remote', withoutCode(text)] as const;
+  const error = new ClusterError(knownCode, message, { details, cause: toReceivedCause(knownCode, message, refusal) });
   return addMarks(error, readMarks(refusal));
 }

@@ -11,7 +11,7 @@ import type { EdgeQuotas } from './limits/edge-quotas.ts';
 const servedMax = 1000;
 
 export interface ServedCallsParts {
-  readonly rpc: Pick<RpcApi, 'invoke' | 'invokeStream'>;
+  readonly rpc: Pick<RpcApi, 'invoke' | 'invokeStream' | 'outsiderErrors'>;
   /** Whether the other side may call a service of this side. */
   readonly isAllowed: (service: string) => boolean;
   /** True on the hub side: the caller is an edge, which may not set system headers. */
@@ -55,7 +55,8 @@ export class ServedCalls {
       this.#running.set(id, running);
       await this.#run(request, running);
     } catch (error) {
-      if (!running.cancel.cancelled) this.#parts.send(errorToRefusal(id, error));
+      const { send, rpc, isForEdge } = this.#parts;
+      if (!running.cancel.cancelled) send(errorToRefusal(id, isForEdge ? rpc.outsiderErrors.hide(error) : error));
     } finally {
       release?.();
       this.#running.delete(id);

@@ -5,9 +5,10 @@ import { optionError } from '../../base/option-checks.ts';
 import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.ts';
 import { positiveInteger, flag, instant, optional, required, toggle } from '../../host/operations/inputs.ts';
 import { defineOperation } from '../../host/operations/operation.ts';
+import type { OperationRequest } from '../../host/operations/operation-request.ts';
 import { eachPage, page } from '../../host/operations/paging.ts';
 import { defineWire, type Wire } from '../../host/operations/wire.ts';
-import type { JobPage } from './api.ts';
+import type { JobInfo, JobPage } from './api.ts';
 import { checkCounted } from './check-counted.ts';
 import {
   addToLine,
@@ -134,6 +135,8 @@ export const operations = [
     namedRight: ['start', 'name'],
     wire: wires.info,
     http: 'GET /api/jobs/info',
+    handleHttp: async (input, request) => toVisibleRun(input.name, await request.invoke(wires.info, input), request),
+    relay: async (input, request) => toVisibleRun(input.name, await request.call(input), request),
     cli: { usage: 'job info <name> <id>', lines: runToLines },
   }),
   defineOperation({
@@ -263,6 +266,18 @@ export const operations = [
     run: (runtime, request) => changeAll(runtime, wires.removeAll, request, 'removed'),
   }),
 ];
+
+/** Hides the error of a run from a caller who may only start the job. */
+function toVisibleRun(job: string, info: JobInfo, { caller, node }: OperationRequest): JobInfo {
+  if (caller.allows(...view.right)) return info;
+  const { id, error, isCancelled, lastError } = info;
+  // The `error` of a cancelled run does not come from its handler. An old record may have no `lastError`.
+  const hasHandlerError = error !== undefined && isCancelled !== true;
+  const record = lastError ?? (hasHandlerError ? { name: 'Error', message: error } : undefined);
+  if (record === undefined) return info;
+  const hidden = node.rpc.outsiderErrors.hideRecord(record, { job, id });
+  return { ...info, lastError: hidden, ...(hasHandlerError && { error: hidden.message }) };
+}
 
 /** Repeats a bulk action for all pages, and prints the total. */
 async function changeAll(

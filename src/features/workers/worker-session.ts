@@ -484,9 +484,8 @@ function createReturnedOutcome(): Outcome {
 export function entryToOutcome(entry: SettleEntry): Outcome {
   const { result, resultError, error, code, details } = entry;
   if (error === undefined) return { kind: 'done', result, resultError };
-  return {
-    kind: 'failed',
-    error: new ClusterError(code ?? 'remote', error.slice(0, 1000), { details }),
-    thrown: toReportedError(entry),
-  };
+  const thrown = toReportedError(entry);
+  // Without a code or details, the worker only passes on what its handler has thrown.
+  const context = code === undefined && details === undefined ? { cause: thrown } : { details };
+  return { kind: 'failed', error: new ClusterError(code ?? 'remote', error.slice(0, 1000), context), thrown };
 }

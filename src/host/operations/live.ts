@@ -9,8 +9,13 @@ import { sleep } from '../../base/time/waiting.ts';
 
 /**
  * Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events.
+ * `hide` prepares an error for the client. The console passes it to every operation.
  */
-export type SendEvents = (send: (text: string | Uint8Array) => boolean, end: CancelToken) => Promise<void>;
+export type SendEvents = (
+  send: (text: string | Uint8Array) => boolean,
+  end: CancelToken,
+  hide?: (error: unknown) => ClusterError,
+) => Promise<void>;
 
 /**
  * A response of server-sent events, which continues until the client disconnects. `Item` is the data of its main event.
@@ -37,7 +42,7 @@ const slowClientPauseMs = 20;
 
 /** Sends the events `item`, and then `end` or `failed`. It reads the items no faster than the client does. */
 export function liveItems<Item>(clock: Clock, open: (cancel: CancelToken) => AsyncIterable<Item>): Live<Item> {
-  return new Live(async (send, end) => {
+  return new Live(async (send, end, hide) => {
     const write = async (name: string, data: unknown): Promise<void> => {
       const written = writeJsonToSend(clock, data, toMessageAffixes(name));
       const text = typeof written === 'string' ? written : await written;
@@ -49,7 +54,7 @@ export function liveItems<Item>(clock: Clock, open: (cancel: CancelToken) => Asy
       for await (const item of open(end)) await write('item', item);
       await write('end', null);
     } catch (error) {
-      await write('failed', errorToBody(error));
+      await write('failed', errorToBody(hide?.(error) ?? error));
     }
   });
 }

@@ -276,7 +276,7 @@ export const processFields = fields({
    * uses that much of the heap. Quotas, and the limits that are based on estimated memory use, still apply.
    */
   closeNearHeapLimit: boolean({ defaultValue: true }),
-  /** Sends the stack of a handler's error to its caller. Useful in development; it shows your code to callers. */
+  /** Sends the stack of a handler's error to its caller, and shows unexpected errors to clients and edges. Only for development: it reveals your code and data. */
   exposeStacks: boolean({ defaultValue: false }),
   /**
    * For tests: treats the values of local calls, events and requests as if they were sent to another node. Class

@@ -35,6 +35,13 @@ function withEqualCodes(keys: RegExp, codes: readonly string[]): Mask {
   );
 }
 
+/** An external client gets a log id in place of the message of a bug in a handler or a schema. */
+function withoutUnexpectedMessage(value: unknown): unknown {
+  if (!isObject(value)) return value;
+  const isUnexpected = value['code'] === 'remote' || /a bug in the schema|log id/.test(String(value['message']));
+  return isUnexpected ? { ...value, message: undefined, details: undefined } : value;
+}
+
 const jsonValues = /(HTTP|RSocket).*: (input|result)$/;
 
 export const callDifferences: readonly AllowedDifference[] = [
@@ -55,6 +62,8 @@ export const callDifferences: readonly AllowedDifference[] = [
       replacing(jsonValues, withoutUndefinedFields),
       replacing(jsonValues, toJsonForm),
       withoutFields(/(HTTP|RSocket).*handler$/, /^tenant of s\d+$/),
+      replacing(/(HTTP|RSocket).*: error$/, withoutUnexpectedMessage),
+      withoutLines(/(HTTP|RSocket).*: log$/, /^a client got only the log id/),
       withEqualCodes(/(HTTP|RSocket).*no method.*: error$/, ['incompatible', 'not-found']),
       withoutLines(/(HTTP|RSocket).*no method.*: log$/, /^a service has another contract/),
     ],

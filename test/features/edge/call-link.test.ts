@@ -56,6 +56,20 @@ describe('calls between an edge and its hub', () => {
     await pair.stop();
   });
 
+  it('give the edge only the log id of an unexpected error at the hub', async () => {
+    const pair = new EdgePair(72, { account: { call: ['prices'], request: ['/price'] } });
+    await pair.start();
+    const [hub, edge] = [pair.cluster.node('hub'), pair.cluster.node('edge')];
+    const find = (): Promise<number> => Promise.reject(new Error('params: ann@example.com'));
+    hub.rpc.register(prices, { find });
+    hub.bus.respond('/price', find);
+    await pair.cluster.pass(1000);
+    const hidden = { code: 'remote', message: /^\[remote\] an unexpected error occurred \(log id \w{8}\)/ };
+    await assert.rejects(pair.settle(edge.rpc.client(prices).find('oil')), hidden);
+    await assert.rejects(pair.settle(edge.bus.request('/price', 'oil')), hidden);
+    await pair.stop();
+  });
+
   it('register no service whose offer is read after the link has closed', async () => {
     const pair = new EdgePair(73, {});
     await pair.start();

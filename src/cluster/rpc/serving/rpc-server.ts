@@ -27,7 +27,6 @@ import { readCompositeMetadata } from '../composite-metadata.ts';
 import { isDefinitionsRequest, LinkCodec, type LinkCodecs } from '../link-values.ts';
 import { createRawCodec, decodeData } from '../raw-codec.ts';
 import type { Registration, ServedMethod } from './registration.ts';
-import type { ErrorOrigin } from '../../../base/error-body.ts';
 import { writeError } from '../remote-error.ts';
 import { toForeignCodec } from '../foreign-codec.ts';
 import { DecodingSink } from './account-sink.ts';
@@ -38,7 +37,7 @@ import { type FoundRoute, RouteCache } from './route-cache.ts';
 import { acceptScalecubeCall, type AdaptingRequest } from './scalecube-call.ts';
 import type { ResponsePort } from './response-port.ts';
 import { ServedCall, type ServingContext } from './served-call.ts';
-import { StreamPort } from './stream-port.ts';
+import { type ServingOrigin, StreamPort } from './stream-port.ts';
 import { withOptionalNulls } from './optional-nulls.ts';
 
 export interface RpcServerDeps {
@@ -52,7 +51,7 @@ export interface RpcServerDeps {
   readonly foreignCodecs: readonly Codec[];
   readonly accounts?: LinkAccounts | undefined;
   readonly shared: ServingContext;
-  readonly origin: ErrorOrigin;
+  readonly origin: ServingOrigin;
   /** See the node option `rsocketForwarding`. */
   readonly forwardsClients: boolean | undefined;
   /** Returns a method whose handler forwards a foreign client's call to another node, if one serves the route. */

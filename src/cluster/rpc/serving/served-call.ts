@@ -7,6 +7,7 @@ import { ClusterError, mayHaveRun } from '../../../base/errors.ts';
 import { releaseSource } from '../../../base/release-source.ts';
 import { isThenable } from '../../../base/thenable.ts';
 import type { TimerWheel, WheelEntry } from '../../../base/time/timer-wheel.ts';
+import { noteSchemaBug } from '../../../base/unexpected-errors.ts';
 import type { Timing } from '../../../io/metrics/latency.ts';
 import { type AsyncContext, createEmptyContext } from '../../../io/nodejs/async-context.ts';
 import type { LateWork } from '../../access/late-handlers.ts';
@@ -466,6 +467,7 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
     const method = this.#method;
     if (method.kind === 'one-way' && !this.#hasEnded) this.#shared.oneWayFailed(method, thrown);
     else if (this.#isEntered) this.#shared.onHandlerError(method, thrown);
+    else noteSchemaBug(thrown);
     if (this.#hasEnded) return;
     method.failed.add();
     const error = ClusterError.from(thrown, this.#isEntered ? 'remote' : 'invalid-value');

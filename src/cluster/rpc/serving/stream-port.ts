@@ -2,6 +2,7 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { ErrorOrigin } from '../../../base/error-body.ts';
 import { ClusterError } from '../../../base/errors.ts';
+import type { OutsiderErrors } from '../../../base/outsider-errors.ts';
 import type { PayloadView } from '../../../base/payload-view.ts';
 import { type Codec, lentBytesMax } from '../../../io/codec/api.ts';
 import { encodeLater } from '../../../io/codec/codec-queue.ts';
@@ -14,6 +15,11 @@ import { creditExceededError } from './account-sink.ts';
 import type { AccountCall } from './link-accounts.ts';
 import type { ResponsePort } from './response-port.ts';
 import type { ServedCall } from './served-call.ts';
+
+/** The node that sends the errors of its handlers. */
+export interface ServingOrigin extends ErrorOrigin {
+  readonly outsiderErrors: OutsiderErrors;
+}
 
 /** The result of `encodeAhead`. */
 class EncodedValue {
@@ -28,13 +34,13 @@ class EncodedValue {
 export class StreamPort implements ResponsePort, StreamSink {
   readonly #stream: Stream;
   readonly #codec: Codec;
-  readonly #origin: ErrorOrigin;
+  readonly #origin: ServingOrigin;
   /** Quota accounting of the call. Set only if the caller is an account. */
   readonly #accountCall: AccountCall | undefined;
   /** Set by `RpcServer` right after construction, because the call needs this port. */
   call: ServedCall | undefined;
 
-  constructor(stream: Stream, codec: Codec, origin: ErrorOrigin, accountCall?: AccountCall) {
+  constructor(stream: Stream, codec: Codec, origin: ServingOrigin, accountCall?: AccountCall) {
     this.#accountCall = accountCall;
     this.#stream = stream;
     this.#codec = codec;
@@ -116,7 +122,9 @@ export class StreamPort implements ResponsePort, StreamSink {
 
   fail(error: ClusterError, ran: boolean): void {
     this.#accountCall?.end();
-    const { code, data } = writeError(error, ran, this.#origin);
+    const { role, account } = this.link.peer;
+    const isOutsider = role === 'stock' || account !== undefined;
+    const { code, data } = writeError(isOutsider ? this.#origin.outsiderErrors.hide(error) : error, ran, this.#origin);
     this.#stream.fail(code, data);
   }
 

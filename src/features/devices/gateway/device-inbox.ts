@@ -13,6 +13,7 @@
  * - `isShared` means that the transport is the node's MQTT broker, whose clients also use ordinary topics.
  */
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.ts';
+import { describeUnexpected, findLogId } from '../../../base/unexpected-errors.ts';
 import { cloneData, findDataError } from '../../../base/data.ts';
 import { errorText, readField } from '../../../base/errors.ts';
 import { findWriteTimeSlice } from '../../../io/transport/write-time-slice.ts';
@@ -355,6 +356,10 @@ export class DeviceInbox {
       decoded.fault === 'topic-invalid' && (this.#deps.isBroker || this.#client.hasOtherTopics === true);
     if (isOtherTopic) return decoded.fault;
     const isOrdinary = decoded.sender !== undefined && this.#mayBeOrdinaryTopic(decoded.sender);
+    // The `cause` is a bug in the protocol, whose message is only for the logs.
+    if ('cause' in decoded && message.response !== undefined) {
+      message.response.why ??= describeUnexpected(findLogId(decoded.cause));
+    }
     return this.#refuse(message, isOrdinary ? 'topic-invalid' : decoded.fault, decoded.why);
   }
 

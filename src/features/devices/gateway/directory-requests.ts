@@ -5,6 +5,7 @@
  * continue decoding a message.
  */
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { findUnexpected } from '../../../base/unexpected-errors.ts';
 import { stripTenantPrefixes } from '../../../base/tenant-names.ts';
 import type {
   DeviceClient,
@@ -173,7 +174,9 @@ function toFailure(
   counters.questionsFailed += 1;
   // The message of any other error may reveal internals that a device must not see.
   const { code, message: text } =
-    error instanceof ClusterError ? error : { code: 'internal', message: 'the node failed' };
+    error instanceof ClusterError && findUnexpected(error) === undefined
+      ? error
+      : { code: 'internal', message: 'the node failed' };
   const why = withoutCode(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
   host.reportDrop(device, `a request failed: ${errorText(error)}`);
   return message.response === undefined

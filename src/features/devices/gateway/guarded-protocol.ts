@@ -1,4 +1,5 @@
 import { isBytes } from '../../../base/data.ts';
+import { findLogId } from '../../../base/unexpected-errors.ts';
 import { errorText, readField } from '../../../base/errors.ts';
 import { logHandlerBug, thrownToStack } from '../../../base/handler-bugs.ts';
 import type { LogFields, Logger } from '../../../base/logger.ts';
@@ -105,7 +106,8 @@ export class GuardedProtocol implements DeviceProtocol {
   }
 
   #onThrown(method: string, error: unknown, client?: DeviceClient): DeviceFault {
-    return this.#fail(method, errorText(error), client, thrownToStack(error));
+    const fault = this.#fail(method, errorText(error), client, { logId: findLogId(error), ...thrownToStack(error) });
+    return Object.defineProperty(fault, 'cause', { value: error });
   }
 
   #fail(method: string, why: string, client?: DeviceClient, stack?: LogFields): DeviceFault {

@@ -13,7 +13,7 @@ import { emptyBytes } from '../../../../src/base/bytes.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { bytesToText, textToBytes } from '../../../../src/base/text.ts';
 import { usageOf } from '../../../../src/host/node-usage.ts';
-import type { ClusterNode } from '../../../../src/index.ts';
+import { ClusterError, type ClusterNode } from '../../../../src/index.ts';
 import type { RsocketAccount } from '../../../../src/cluster/link/link-options.ts';
 import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.ts';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.ts';
@@ -99,6 +99,18 @@ describe('an RSocket client of another library', () => {
     for (const tag of ['scalebus.stream-access/list', 'scalebus.edge/position', 'scalebus.absent/x']) {
       assert.match(await ask(link, tag), /"unauthorized"/);
     }
+  });
+
+  it('gets a log id for an unexpected error, and no cause of a deliberate one', async () => {
+    const cause = new Error('params: ann@example.com');
+    node.rpc.register(defineService('db', { version: '1.0.0', methods: { bug: call(), full: call() } }), {
+      bug: () => Promise.reject(cause),
+      full: () => Promise.reject(new ClusterError('conflict', 'sold out', { cause })),
+    });
+    const link = await connect({ account: 'java' });
+    const texts = [await ask(link, 'db/bug'), await ask(link, 'db/full')].join();
+    assert.match(texts, /"remote".*"logId":"\w{8}".*"conflict".*sold out/);
+    assert.doesNotMatch(texts, /ann@/);
   });
 
   it('receives a large item that was encoded in slices, in order', async () => {

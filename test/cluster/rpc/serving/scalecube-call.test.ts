@@ -157,7 +157,7 @@ describe('a ScaleCube client', () => {
           ['shop/other', '', /^400 {"errorCode":404,/],
           ['shop/echo', '', /^400 {"errorCode":409,.*is a channel/],
           ['shop/fail', '"busy"', /^503 {"errorCode":429,/],
-          ['shop/fail', '"a bug"', /^500 {"errorCode":50\d,.*a bug/],
+          ['shop/fail', '"a bug"', /^500 {"errorCode":50\d,.*log id/],
           ['nowhere/read', '', /^503 {"errorCode":503,/],
           ['shop', '', /^400 .*must be service\/method/],
         ] as const) {
@@ -178,7 +178,7 @@ describe('a ScaleCube client', () => {
         assert.deepEqual(events, ['1', '2']);
         opened.request(1);
         await site.plant.pass(100);
-        assert.match(events.join(' | '), /^1 \| 2 \| 500 .*no more.* \| end$/);
+        assert.match(events.join(' | '), /^1 \| 2 \| 500 .*log id.* \| end$/);
       });
 
       it('loses both directions of a channel that fails, also while it has granted no credit', async () => {
