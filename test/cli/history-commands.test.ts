@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readField } from '../../src/base/errors.ts';
@@ -77,6 +77,7 @@ describe('the progress output of readings', () => {
     assert.equal(await run('readings', 'export', file, '--json'), 0);
     assert.deepEqual(terminal.notes, ['4 readings, at device a/2', String.raw`8 readings, at device a/4\u001b`]);
     assert.deepEqual(terminal.json, [{ file, readings: 10, devices: 5 }]);
+    if (process.platform !== 'win32') assert.equal(statSync(file).mode & 0o777, 0o600);
   });
 
   it('begins an import by showing how the flags interpret the file', async () => {

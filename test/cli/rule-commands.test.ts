@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
@@ -195,6 +195,7 @@ export const steps = {
   it('replays what sub has recorded', async () => {
     const file = join(folder, 'recorded');
     assert.equal(await makeCommandLine().run('sub', '/*', '--count', '2', '--record', file), 0);
+    if (process.platform !== 'win32') assert.equal(statSync(file).mode & 0o777, 0o600);
     assert.match(await run(0, 'try', save('name: r\nfrom: /b\nto: /c'), '--replay', file), /publish \/c "two"/);
   });
 

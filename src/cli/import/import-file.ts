@@ -8,6 +8,7 @@ import { readFiles } from '../../io/nodejs/watched-files.ts';
 import type { ImportFormat, SourceFiles } from './import-format.ts';
 import { mosquittoFormat } from './mosquitto-format.ts';
 import { nanomqFormat } from './nanomq-format.ts';
+import { fileMode } from '../../io/nodejs/private-directory.ts';
 
 /** The supported formats. A new format needs only an entry here. */
 const formats: readonly ImportFormat[] = [mosquittoFormat, nanomqFormat];
@@ -38,7 +39,9 @@ export async function importFile({ print }: CommandRuntime, { file, as, out, for
   }
   try {
     await mkdir(out, { recursive: true });
-    for (const [name, documents] of files) await writeFile(join(out, name), documentsToYaml(documents));
+    for (const [name, documents] of files) {
+      await writeFile(join(out, name), documentsToYaml(documents), { mode: fileMode });
+    }
   } catch (cause) {
     throw new ClusterError('invalid-options', `${out} cannot be written: ${errorText(cause)}`, { cause });
   }

@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.ts';
 
 /** Mode of data directories. Only the owner has access, because they hold the secrets of accounts and devices. */
 export const directoryMode = 0o700;
-/** Mode of data files: only the owner can read and write them. */
+/** Mode of data files and exports: only the owner can read and write them. */
 export const fileMode = 0o600;
 
 const setGroupBit = 0o2000;

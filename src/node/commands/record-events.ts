@@ -4,6 +4,7 @@ import type { BusEvent } from '../../cluster/bus/api.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ClusterError, errorText } from '../../base/errors.ts';
 import { toJson } from '../../base/plain-json.ts';
+import { fileMode } from '../../io/nodejs/private-directory.ts';
 
 /** Passes events on, and adds each to a file that `rule try` can replay. */
 export async function* recordEvents(
@@ -11,7 +12,7 @@ export async function* recordEvents(
   path: string,
   clock: Clock,
 ): AsyncGenerator<BusEvent> {
-  const file = await open(path, 'a').catch((cause: unknown) => {
+  const file = await open(path, 'a', fileMode).catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `--record cannot write its file: ${errorText(cause)}`, { cause });
   });
   try {

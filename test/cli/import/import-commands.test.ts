@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { RealBrokers } from '../../integration/real-brokers.ts';
 import { makeCommandLine } from '../cli-fixture.ts';
@@ -22,6 +22,7 @@ describe('the commands for migrating from another broker', () => {
       /^0\nwrote .*scalebus.yaml\nwrote .*bridges.yaml\nleft out: .*old.conf:3: user:/,
     );
     assert.match(await scalebus('check', real.file('scalebus.yaml'), real.file('bridges.yaml')), /^0\n.*ok.*\n.*ok/);
+    if (process.platform !== 'win32') assert.equal(statSync(real.file('bridges.yaml')).mode & 0o777, 0o600);
     assert.match(await scalebus(...words), /^2\n.*exists/);
     assert.match(await scalebus(...words, '--force'), /^0/);
   });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { createProgram } from '../../../src/cli/commands.ts';
 import { dryRunImport } from '../../../src/features/devices/commands/import-devices.ts';
@@ -77,6 +77,7 @@ describe('import and export of devices', function () {
     await node.devices.put('p/b', { displayName: 'Hall' });
     assert.match((await type(node, 'device ls')).out, /p\/a.*"Roof"\n.*p\/b.*"Hall"$/);
     await type(node, 'device export --out all.csv');
+    if (process.platform !== 'win32') assert.equal(statSync(brokers.file('all.csv')).mode & 0o777, 0o600);
     await node.devices.put('p/a', { displayName: '' });
     assert.equal((await node.devices.get('p/a')).displayName, undefined);
     await type(node, 'device import all.csv');

@@ -6,6 +6,7 @@ import type { CommandRuntime } from '../../../host/commands/command.ts';
 import { createProgress } from '../../../host/commands/progress.ts';
 import type { ExportedDevice } from '../api.ts';
 import { DeviceTable, toJsonLine } from './device-table.ts';
+import { fileMode } from '../../../io/nodejs/private-directory.ts';
 
 /** Flags of `scalebus device export`. */
 export interface ExportFlags {
@@ -58,9 +59,12 @@ export async function exportDevices(
 async function writeLines(path: string, lines: AsyncIterable<string>): Promise<void> {
   const partial = `${path}.${process.pid}.partial`;
   try {
-    await pipeline(async function* withEnds() {
-      for await (const line of lines) yield `${line}\n`;
-    }, createWriteStream(partial));
+    await pipeline(
+      async function* withEnds() {
+        for await (const line of lines) yield `${line}\n`;
+      },
+      createWriteStream(partial, { mode: fileMode }),
+    );
     await rename(partial, path);
   } catch (cause) {
     await rm(partial, { force: true });

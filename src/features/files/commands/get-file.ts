@@ -10,6 +10,7 @@ import { toBaseName } from '../file-names.ts';
 import { callWithDeadline } from '../files-caller.ts';
 import { wires } from '../wires.ts';
 import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.ts';
+import { fileMode } from '../../../io/nodejs/private-directory.ts';
 
 interface GetInput {
   readonly name: string;
@@ -31,7 +32,7 @@ export async function getFile(
   // The name includes the hash, so that the partial download of a different content is never resumed.
   const partial = `${path}.${sha256.slice(0, 8)}.partial`;
   try {
-    await appendFile(partial, '', { flag: resume ? 'a' : 'w' });
+    await appendFile(partial, '', { flag: resume ? 'a' : 'w', mode: fileMode });
     let offset = (await stat(partial)).size;
     const hash = await hashChunks(runtime, createReadStream(partial), offset);
     const show = showBytes(runtime, 'got', size);

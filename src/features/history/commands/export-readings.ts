@@ -8,6 +8,7 @@ import { WideTable } from '../files/wide-table.ts';
 import { csvHeader, pointsToCsv } from '../files/write-csv.ts';
 import { createTimeFormatter, noteCompleteness } from './print-history.ts';
 import { createProgress } from '../../../host/commands/progress.ts';
+import { fileMode } from '../../../io/nodejs/private-directory.ts';
 
 type Batches = AsyncIterable<readonly HistoryPoint[]>;
 
@@ -51,7 +52,7 @@ export async function exportReadings(
     if (runtime.terminal.signal.aborted) throw new ClusterError('cancelled', 'the export was interrupted');
   }
   const partial = `${path}.partial`;
-  const handle = await open(partial, 'w').catch((cause: unknown) => {
+  const handle = await open(partial, 'w', fileMode).catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `cannot write ${path}: ${errorText(cause)}`, { cause });
   });
   try {
