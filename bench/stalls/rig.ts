@@ -98,7 +98,12 @@ export class Rig {
   /** An edge in this process, which the caller stops. */
   async startEdge(hub: MeasuredNode, name = 'hall'): Promise<ReturnType<typeof createNode>> {
     const own = { name, label: name, port: 0, seeds: [], data: mkdtempSync(join(this.folder, 'hall-')) };
-    const hall = createNode({ ...own, logger: false, edge: { hub: [hub.find('address')], key } });
+    const hall = createNode({
+      ...own,
+      dataKey: 'the data key of the benchmark, with 32 characters',
+      logger: false,
+      edge: { hub: [hub.find('address')], key },
+    });
     await hall.start();
     return hall;
   }

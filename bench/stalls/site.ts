@@ -101,6 +101,7 @@ function createOwnNode({ name, data, key, hasProgram, fileBytes, seeds }: SitePl
     seeds,
     registry: seeds.length === 0,
     data,
+    dataKey: 'the data key of the benchmark, with 32 characters',
     logger: false,
     accounts,
     ...(fileBytes !== undefined && { files: { listen: '127.0.0.1:0' } }),

@@ -19,6 +19,8 @@ import { until } from '../harness/clock.ts';
 import { LongestTurn } from '../harness/longest-turn.ts';
 import type { ProgramGoal } from '../harness/program-lines.ts';
 
+const dataKey = 'the data key of the benchmark, with 32 characters';
+
 const isSmoke = process.argv.includes('--smoke');
 const [phaseMs, rounds] = isSmoke ? [500, 1] : [5000, 5];
 const key = 'the key of both tenants';
@@ -73,7 +75,7 @@ async function measureOnNewNode(
 ): Promise<Figures> {
   const folder = mkdtempSync(join(tmpdir(), 'bench-tenants-'));
   const own = { data: join(folder, 'bench'), ...replication };
-  const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, logger: false, ...own });
+  const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, dataKey, logger: false, ...own });
   await node.start();
   const figures = await measure({ node, at: await startBroker(node, qos), folder });
   await node.stop();
@@ -294,7 +296,7 @@ async function askTurns(child: ChildProcess): Promise<Turns> {
 /** A second node with a broker. It answers each message with its longest turn since the one before. */
 async function neighbour(): Promise<void> {
   const replication = setting === undefined ? {} : ({ data: setting, copies: 2 } as const);
-  const node = createNode({ name: 'neighbour', port: 0, seeds: [url], logger: false, ...replication });
+  const node = createNode({ name: 'neighbour', port: 0, seeds: [url], dataKey, logger: false, ...replication });
   await node.start();
   const at = await startBroker(node, setting === undefined ? 0 : 1);
   await pause(phaseMs);

@@ -63,13 +63,14 @@ async function startNodes(count: number, stops: Stops): Promise<readonly Cluster
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-screenshots-'));
   stops.push(() => rmSync(folder, { recursive: true }));
   const accounts = { anna: { key: password, manage: ['*'], subscribe: ['/**'], publish: ['/**'], follow: ['*'] } };
+  const dataKey = 'the data key of the screenshots, with 32 characters';
   const voters: string[] = [];
   while (voters.length < count) voters.push(`127.0.0.1:${await freePort()}`);
   const shared = { accounts, joinTimeoutMs, seeds: voters, registry: { voters }, logger: false } as const;
   const nodes = voters.map((address, index) => {
     const name = `node-${index + 1}`;
     const port = Number(address.split(':')[1]);
-    return createNode({ ...shared, name, port, data: join(folder, name) });
+    return createNode({ ...shared, name, port, data: join(folder, name), dataKey });
   });
   stops.push(() => Promise.all(nodes.map((node) => node.stop())));
   await Promise.all(nodes.map((node) => node.start()));

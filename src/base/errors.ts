@@ -15,7 +15,7 @@
  * - `group-conflict`: Subscriptions of one group have different strategies or reliability. Use the same for all.
  * - `no-responders`: No node currently serves it. Retry later.
  * - `not-found`: There is no such node, service, method, instance or tag. Correct the name.
- * - `incompatible`: The other side has another contract or wire version. Upgrade one side.
+ * - `incompatible`: The other side has another contract or wire version: upgrade one side. Or a node lacks the data key.
  * - `unavailable`: The peer cannot be reached or refuses work for now. Try another one.
  * - `overloaded`: A queue or a limit is full, or too many calls failed. Retry with backoff.
  * - `not-executed`: The work never started, so any method is safe to retry.

@@ -26,10 +26,12 @@ export interface SecretHolder {
 /** The cluster-wide decision on which data key a node uses. */
 export interface KeyChoice {
   /**
-   * Returns the id of the key with which to encrypt new values. Returns `undefined`, and logs a warning, while some
-   * member of the cluster could not decrypt such values.
+   * Returns the id of the key with which to encrypt new values. Returns `undefined` while some member of the cluster
+   * could not decrypt such values.
    */
   keyToWrite(): string | undefined;
+  /** Like `keyToWrite`, but for a value that must not stay plain. Throws `incompatible` if there is no such key. */
+  requireKey(what: string): string;
   /** Called when a value encrypted with this key is seen. From then on, nothing may be stored as plain text. */
   onUsed(keyId: string): void;
 }
@@ -55,10 +57,11 @@ export class DataKeys {
   keyChoice: KeyChoice | undefined;
   /** True if the node started with a data key to which it has not finished converting its secrets. */
   isConversionPending = false;
+  /** Whether a replicated value can reach a disk: that of this node, or of a member that it has had a link to. */
+  reachesDisk: () => boolean = () => true;
   readonly #deps: DataKeysDeps;
   readonly #keys = new Map<string, Uint8Array>();
   readonly #reportedMissingIds = new Set<string>();
-  #hasWarned = false;
 
   constructor(deps: DataKeysDeps, rawKeys: readonly Uint8Array[]) {
     this.#deps = deps;
@@ -71,16 +74,13 @@ export class DataKeys {
     this.ids = [...this.#keys.keys()];
   }
 
-  /** Whether `warnOfPlainText` would still warn. */
-  get wouldWarn(): boolean {
-    return this.ids.length === 0 && !this.#hasWarned;
-  }
-
-  /** Called when this node holds a secret as plain text. Logs a warning once if the node has no data key. */
-  warnOfPlainText(): void {
-    if (!this.wouldWarn) return;
-    this.#hasWarned = true;
-    this.#deps.logger.warn('secrets are stored as plain text: give all nodes the same dataKey (SCALEBUS_DATA_KEY)');
+  /**
+   * Returns the id of the key with which to encrypt a new secret, which `what` names. Throws `incompatible` with the
+   * remedy if there is none, because the secret would be stored as plain text.
+   */
+  requireKey(what: string): string {
+    if (this.keyChoice !== undefined) return this.keyChoice.requireKey(what);
+    throw toMissingKeyError(what, [this.#deps.nodeName]);
   }
 
   /**
@@ -125,6 +125,13 @@ export class DataKeys {
     }
     throw new ClusterError('incompatible', `${message}: ${remedy}`);
   }
+}
+
+/** The refusal to store the secret that `what` names, because these nodes could not decrypt it. */
+export function toMissingKeyError(what: string, nodes: readonly string[]): ClusterError {
+  const cause = `storing ${what} needs a data key, which is missing on node ${nodes.join(', ')}`;
+  const remedy = 'generate one with openssl rand -base64 32, and give it to all nodes as dataKey (SCALEBUS_DATA_KEY)';
+  return new ClusterError('incompatible', `${cause}: ${remedy}`);
 }
 
 /** Returns the id of the key with which a value was encrypted. */

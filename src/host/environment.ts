@@ -73,6 +73,8 @@ export interface NodeEnvironment {
   readonly processUsage?: () => ProcessUsage;
   /** @internal Reads how often a CPU limit has stopped this process. */
   readonly readThrottling?: () => CpuThrottling | undefined;
+  /** @internal True if the disks of all nodes are only memory, as in a simulation. Secrets then need no data key. */
+  readonly isDiskFake?: () => boolean;
   /** True if a test sets the wall clock. The node then trusts its jumps unless other machines disagree. */
   readonly isTimeFake?: () => boolean;
   /** Reads the heap usage of this process. If undefined, the node never refuses work for heap pressure. */

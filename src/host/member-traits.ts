@@ -7,6 +7,9 @@ import type { ClusterParts } from './cluster-parts.ts';
 /** Announced by a node with a data directory. Its services would reveal this too, but only later in its start. */
 export const dataDirectoryCapability: string = `${traitPrefix}data-folder`;
 
+/** Announced by a node with a data key. The ids of its keys follow later in its start. */
+export const dataKeyTrait: string = `${traitPrefix}data-key`;
+
 const votersTrait = `${traitPrefix}voters:`;
 
 /** The traits of a node with this many voters in its options. */

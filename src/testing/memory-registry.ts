@@ -16,6 +16,8 @@ import { testClientOptions } from './registry-test-client.ts';
 
 /** A registry in the memory of one process, for tests: give the same one to each `createNode({ registry })`. */
 export class MemoryRegistry implements RegistryProvider {
+  /** @internal */
+  readonly isInMemory = true;
   readonly #clock: Clock;
   readonly #store = new KeyStore();
   readonly #expiries = new Map<string, CancelTimer>();

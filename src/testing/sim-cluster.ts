@@ -62,6 +62,8 @@ export class SimCluster {
    * forward, and a node only distrusts a clock that disagrees with other machines.
    */
   doubtsJumps = false;
+  /** @internal If true, nodes store no new secret without a data key, as if their simulated disks were real. */
+  needsDataKey = false;
   /**
    * Reports the heap usage of the nodes. If undefined, they do not monitor the heap. Set it before the first node
    * starts.
@@ -220,6 +222,7 @@ export class SimCluster {
     return {
       clock: machine.clock,
       isTimeFake: () => !this.doubtsJumps,
+      isDiskFake: () => !this.needsDataKey,
       random,
       secrets: seededSecrets(random.fork('secrets')),
       cipher: new NodeCipher(),

@@ -19,6 +19,7 @@ import { makeFolder } from '../io/storage/real-folder.ts';
 import { joinTimeoutMs } from '../patient-join.ts';
 import { KeptTerminal } from './cli-fixture.ts';
 import { resourceContract } from '../../src/state/resources/operations.ts';
+import { dataKey } from '../fixtures/data-key.ts';
 
 const codeKey = 'the key for code of documents';
 const example = (name: string): string => readNamedBlock('docs/guide/resources.md', name).replace(/:188\d/, ':0');
@@ -48,13 +49,13 @@ describe('the guide "Change a running cluster"', function () {
   let core: ClusterNode;
   let gate: ClusterNode;
   let env: Record<string, string>;
-  let shared: { readonly port: 0; readonly logger: false; readonly registry: MemoryRegistry };
+  let shared: { readonly port: 0; readonly logger: false; readonly registry: MemoryRegistry; readonly dataKey: string };
 
   beforeEach(async () => {
     disk = makeFolder();
     env = {};
     mkdirSync(join(disk.path, 'files'));
-    shared = { port: 0, logger: false, registry: new MemoryRegistry() };
+    shared = { port: 0, logger: false, registry: new MemoryRegistry(), dataKey };
     core = createNode({ ...shared, name: 'core', seeds: [], data: join(disk.path, 'core') });
     await core.start();
     await startGate(codeKey);

@@ -48,9 +48,9 @@ describe(`${previousRelease.version} and the current version`, function mixedClu
         [ofA, ofB] = isOldFirst ? [old, today] : [today, old];
         const folder = createFolder();
         // As in an upgrade, the directories exist. On a new one, 0.4.0 without `copies` refuses clients beside today's node.
-        const earlier = new Plant(old, old, folder);
+        const earlier = new Plant(old, old, folder).withDataKey();
         await earlier.start().finally(() => earlier.stop());
-        plant = new Plant(ofA, ofB, folder);
+        plant = new Plant(ofA, ofB, folder).withDataKey();
         await plant.start();
         await plant.apply(plant.b);
       });
@@ -313,7 +313,7 @@ type Session = ReadonlyArray<{ readonly exitCode: number; readonly printed: read
 
 /** Starts a new plant, and types all commands against the node that is not its registry. */
 async function typeCommands(commandLine: Product, nodes: Product, folder: string): Promise<Session> {
-  const plant = new Plant(nodes, nodes, folder);
+  const plant = new Plant(nodes, nodes, folder).withDataKey();
   const file = join(folder, 'door.yaml');
   writeFileSync(file, '{ kind: config, name: door, value: open }');
   try {

@@ -99,12 +99,19 @@ export class Plant {
   readonly #label = drawLabel();
   readonly #stops: Array<() => Promise<unknown>> = [];
   readonly #nodes = new Map<NodeName, ClusterNode>();
+  #keyOption: Pick<NodeOptions, 'dataKey'> = {};
 
   /** Each node has a data folder with its name below `folder`. */
   constructor(ofA: Product, ofB: Product, folder: string, voterPort?: number) {
     this.#products = [ofA, ofB];
     this.#folder = folder;
     this.#voterPort = voterPort;
+  }
+
+  /** Gives a data key also to a plant without `voterPort`, so that today's nodes accept new secrets. */
+  withDataKey(): this {
+    this.#keyOption = { dataKey };
+    return this;
   }
 
   get a(): ClusterNode {
@@ -191,7 +198,7 @@ export class Plant {
 
   #optionsOf(name: NodeName, seeds: readonly string[]): NodeOptions {
     const first = this.#voterPort;
-    if (first === undefined) return { registry: name === 'a' ? true : { voters: seeds } };
+    if (first === undefined) return { registry: name === 'a' ? true : { voters: seeds }, ...this.#keyOption };
     return {
       port: first + 'abc'.indexOf(name),
       registry: { voters: [0, 1, 2].map((at) => `127.0.0.1:${first + at}`) },

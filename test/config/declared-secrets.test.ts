@@ -8,14 +8,10 @@ import { consoleFields } from '../../src/console/console-options.ts';
 import { finishNow } from '../../src/base/time/slices.ts';
 import { nodeFields } from '../../src/node/options/node-fields.ts';
 import { hideSecrets } from '../../src/state/resources/api/hide-secrets.ts';
-import { listSecrets } from './declared-secrets.ts';
+import { listSecrets, plant } from './declared-secrets.ts';
 
 /** Each is too short or malformed for some fields, and errors like to quote what they refuse. A single word would be the name of a host. */
 const values = ['S3CRET!', 'other://ann:S3CRET@db.test/S3CRET?key=S3CRET'];
-
-function plant(path: FieldPath, value: unknown): unknown {
-  return path.reduceRight((inner, step) => (step === 0 ? [inner] : { [step === '*' ? 'one' : step]: inner }), value);
-}
 
 function describeFaults(field: Field, given: unknown): string {
   try {

@@ -13,3 +13,8 @@ export function listSecrets(field: Field, path: FieldPath = [], open: readonly u
   const choices = form.kind === 'either' ? form.choices : form.kind === 'union' ? Object.values(form.groups) : [];
   return [...new Map(choices.flatMap((one) => below(one)).map((one) => [one.join('.'), one])).values()];
 }
+
+/** Returns the smallest document that has a value at a path of `listSecrets`. */
+export function plant(path: FieldPath, value: unknown): unknown {
+  return path.reduceRight((inner, step) => (step === 0 ? [inner] : { [step === '*' ? 'one' : step]: inner }), value);
+}

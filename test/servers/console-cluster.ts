@@ -8,6 +8,7 @@ import mqtt from 'mqtt';
 import { type ClusterNode, createConsole, createNode } from '../../src/index.ts';
 import { type Program, Programs } from '../integration/process-fixture.ts';
 import { joinTimeoutMs } from '../patient-join.ts';
+import { dataKey } from '../fixtures/data-key.ts';
 
 export const password = 'a password for the test';
 
@@ -68,7 +69,7 @@ export async function startConsoleCluster(stops: (() => unknown)[]): Promise<Con
     anna: { key: password, manage: ['*'], subscribe: ['/**'], publish: ['/**'], follow: ['*'] },
     ben: { key: password, view: ['alarms', 'devices', 'rules'], devices: ['room/r1'] },
   };
-  const hub = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, accounts, logger: false });
+  const hub = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, dataKey, accounts, logger: false });
   stops.push(
     () => rmSync(data, { recursive: true }),
     () => programs.stop(),
@@ -79,7 +80,7 @@ export async function startConsoleCluster(stops: (() => unknown)[]): Promise<Con
     programs.run(
       name,
       `import { createMqttBroker, createNode } from 'scalebus';
-      const node = createNode({ name: '${name}', port: 0, seeds: ['${hub.address}'], joinTimeoutMs: ${joinTimeoutMs} });
+      const node = createNode({ name: '${name}', port: 0, seeds: ['${hub.address}'], joinTimeoutMs: ${joinTimeoutMs}, dataKey: '${dataKey}' });
       await node.start();${code}`,
     );
   const [gateway, worker] = [run('gateway', gatewayCode), run('worker', workerCode)];

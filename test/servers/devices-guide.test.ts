@@ -8,6 +8,7 @@ import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
 import { skipWithout } from './needs.ts';
 import { ShellJobs } from './shell-jobs.ts';
 import { builtCommand } from '../integration/built-package.ts';
+import { dataKey } from '../fixtures/data-key.ts';
 
 /** The blocks in the order in which a reader types them, saves them under their names, or sees them printed. */
 const steps = [
@@ -35,6 +36,7 @@ describe('the page on devices with other protocols, word for word', function gui
 
   before(() => {
     folder = mkdtempSync(join(rootFolder, 'test', 'programs-'));
+    writeFileSync(join(folder, 'data.key'), dataKey);
     shell = new ShellJobs(folder);
     shell.env['SCALEBUS_LABEL'] = drawLabel();
   });

@@ -21,6 +21,7 @@ import { eventually } from '../integration/process-fixture.ts';
 import { clickHouse, startClickHouse, startInflux } from './bridge-databases/http-databases.ts';
 import { SqlServer } from './bridge-databases/sql-server.ts';
 import { skipBecause, skipWithout } from './needs.ts';
+import { dataKey } from '../fixtures/data-key.ts';
 
 interface Database {
   server(): StoreServer;
@@ -367,7 +368,7 @@ describe('a history in PostgreSQL', () => {
     it("stores what an edge recorded before the hub had the history, with the edge's timestamps", async () => {
       const data = mkdtempSync(join(tmpdir(), 'history-edge-'));
       hub.onEnd(() => rmSync(data, { recursive: true }));
-      const options = { name: 'hall', label: 'hall', port: 0, seeds: [], data, history: true };
+      const options = { name: 'hall', label: 'hall', port: 0, seeds: [], data, dataKey, history: true };
       const edge = createNode({ ...options, edge: { hub: [`127.0.0.1:${hub.node.address.split(':').at(-1)}`], key } });
       hub.onEnd(() => edge.stop());
       await edge.start();

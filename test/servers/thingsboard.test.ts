@@ -11,6 +11,7 @@ import { buildTimeoutMs } from '../integration/built-package.ts';
 import { drawLabel, rootFolder } from '../integration/process-fixture.ts';
 import { GuideShell } from './guide-shell.ts';
 import { skipWithout } from './needs.ts';
+import { dataKey } from '../fixtures/data-key.ts';
 
 /** It has the packages of thingsboard/requirements.txt. */
 const python = process.env['THINGSBOARD_PYTHON'] ?? 'python3';
@@ -93,6 +94,7 @@ describe('the clients of ThingsBoard', function clients() {
   });
 
   function startNode(): Promise<ChildProcess> {
+    shell.env['SCALEBUS_DATA_KEY'] = dataKey;
     return shell.startNode(
       `scalebus node --name a --data data --registry --mqtt 127.0.0.1:${port} --http 127.0.0.1:${httpPort} --devices thingsboard`,
     );

@@ -11,6 +11,7 @@ import { buildTimeoutMs } from '../integration/built-package.ts';
 import { drawLabel } from '../integration/process-fixture.ts';
 import { GuideShell } from './guide-shell.ts';
 import { skipWithout } from './needs.ts';
+import { dataKey } from '../fixtures/data-key.ts';
 
 /** Debian installs Paho for its own Python. */
 const python = '/usr/bin/python3';
@@ -80,6 +81,7 @@ describe('the Python device of the guide', function guide() {
     const [mqttPort, filesPort] = [String(await freePort()), String(await freePort())];
     const withPorts = (text: string): string => text.replace('1883', mqttPort).replace('8090', filesPort);
     const files = {
+      'data.key': dataKey,
       'device.py': device,
       'boiler.yaml': product,
       'node.yaml': withPorts(nodeConfig),

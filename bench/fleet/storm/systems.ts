@@ -51,10 +51,11 @@ async function configureScalebus(name: string, dist: string, site: Site): Promis
   const cli = join(dist, 'cli/main.js');
   const lingerMax = site.lingerMaxMs === undefined ? undefined : `${site.lingerMaxMs}ms`;
   const seeds = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const dataKey = 'the data key of the benchmark, with 32 characters';
   const commands = (await freePorts(3)).map((port, index) => {
     const mqttBroker = { listen: toUrl(site, port), tls: site.tls, logins: [{ kind: 'devices' }] };
     const data = join(site.folder, `n${index}`);
-    const config = { name: `n${index}`, listen: seeds[index], seeds, data, lingerMax, mqttBroker };
+    const config = { name: `n${index}`, listen: seeds[index], seeds, data, dataKey, lingerMax, mqttBroker };
     const file = write(site, `n${index}.yaml`, [JSON.stringify(config)]);
     return { program: process.execPath, args: [cli, 'node', '--config', file, '--registry', seeds.join()], port };
   });

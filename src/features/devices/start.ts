@@ -90,7 +90,6 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     notes: historyNotesOf(node),
     hold: rolloutHooksOf(node),
     dataKeys,
-    onPlainSecret: () => node.storage && dataKeys.warnOfPlainText(),
   };
   const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
   const { storage } = node;

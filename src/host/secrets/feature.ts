@@ -1,4 +1,5 @@
-import { defineFeature } from '../feature.ts';
+import { defineFeature, type FeatureHost } from '../feature.ts';
+import { dataDirectoryCapability } from '../member-traits.ts';
 import { dataKeysOf } from '../node-data-keys.ts';
 import { storeInitialKey } from './initial-key.ts';
 import { KeyAgreement } from './key-agreement.ts';
@@ -10,7 +11,8 @@ export const secrets = defineFeature({
   onLinked: (host) => {
     const keys = dataKeysOf(host);
     const [key] = keys.ids;
-    // Without a key, the node may store plain text from now on.
+    keys.reachesDisk = watchDisks(host);
+    // Without a key, the node may receive replicas of secrets that were never encrypted.
     if (key === undefined) {
       storeInitialKey(host, undefined);
       return;
@@ -21,3 +23,14 @@ export const secrets = defineFeature({
     host.parts.onStop('secrets', async () => converter.stop());
   },
 });
+
+/** A member with a disk still counts while it is away, because it receives its replicas when it returns. */
+function watchDisks({ storage, environment, clusterParts: { links } }: FeatureHost): () => boolean {
+  let hasSeenDisk = storage !== undefined;
+  const check = (): void => {
+    hasSeenDisk ||= links.links().some(({ peer }) => peer.capabilities.has(dataDirectoryCapability));
+  };
+  links.listen(check);
+  check();
+  return () => hasSeenDisk && environment.isDiskFake?.() !== true;
+}

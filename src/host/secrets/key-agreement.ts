@@ -1,10 +1,10 @@
 import { call, defineService } from '../../cluster/rpc/contract.ts';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.ts';
 import { BoundedMap } from '../../base/collections/bounded-map.ts';
-import { WarningLog } from '../../base/warning-log.ts';
 import { bytesToText, textToBytes } from '../../base/text.ts';
-import type { KeyChoice } from '../data-keys.ts';
+import { type KeyChoice, toMissingKeyError } from '../data-keys.ts';
 import type { FeatureHost } from '../feature.ts';
+import { dataKeyTrait } from '../member-traits.ts';
 
 /**
  * A service that is registered only for its tags, which are replicated to every member. Nodes without a key do
@@ -26,9 +26,6 @@ export const secretsTable = 'secrets';
  */
 export const departedGraceMs = 3_600_000;
 const membersMax = 10_000;
-
-const plainTextWarning =
-  'resources or secrets of devices are stored as plain text although this node has a data key, because some members lack it, or their key is not known: give all nodes the same dataKey, and check their links';
 
 type AnnouncementId = 'keys' | 'converted' | 'used';
 
@@ -74,7 +71,6 @@ export class KeyAgreement implements KeyChoice {
   readonly #members = new BoundedMap<string, MemberKeys>(membersMax);
   /** The id of each member's current key, as a number. Encrypted gossip delivers it even without a link. */
   readonly #gossiped = new BoundedMap<string, { readonly epoch: number; readonly hash: number }>(membersMax);
-  readonly #errorLog: WarningLog;
   #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
   /** The key of the last value that this node has encrypted or decrypted. It is persisted across restarts. */
   #usedKey: string | undefined;
@@ -93,7 +89,6 @@ export class KeyAgreement implements KeyChoice {
     const stored = host.storage?.state.table(secretsTable).get('used');
     this.#isUsedStored = stored !== undefined;
     this.#usedKey = stored && bytesToText(stored);
-    this.#errorLog = new WarningLog(host.parts.clock, host.parts.logger);
     this.#announce('keys', ids.join(','));
     this.#announceUse();
     // A stopping member withdraws its announcement, and then looks like one without a key. So its keys are recorded as
@@ -113,24 +108,36 @@ export class KeyAgreement implements KeyChoice {
   }
 
   /**
-   * Returns the key for new secrets, which is the first of these that exists:
+   * Returns the key for new values, which is the first of these that exists:
    * 1. The newest key that all members have.
    * 2. The key that this node, or else another member, has already used. Once secrets are encrypted, a new member
    *    without a key must not make the cluster store plain text again. If this node does not have that key, encrypting
    *    with it fails.
    * 3. The key of this node's last completed conversion.
    *
-   * Otherwise it logs a warning and returns `undefined`, and secrets are stored as plain text.
+   * Otherwise it returns `undefined`, and a value without a new secret stays plain.
    */
   keyToWrite(): string | undefined {
     const members = this.#keysOfMembers();
     const keysOfAll = [...members.values()];
-    const key =
+    return (
       this.#ids.find((id) => keysOfAll.every((ids) => ids?.includes(id))) ??
       this.#usedKey ??
       [...this.#readAnnouncements('used').values()].find((id) => id !== undefined) ??
-      this.#findCompletedKey(members);
-    if (key === undefined) this.#errorLog.warn(plainTextWarning, '', { ...this.findBlockingMembers() });
+      this.#findCompletedKey(members)
+    );
+  }
+
+  /**
+   * Only a current member that is known to lack the key causes a refusal. If one that has left counted, restarting a
+   * program with the key, under a new name, would not help for an hour.
+   */
+  requireKey(what: string): string {
+    const members = this.#keysOfMembers();
+    const current = this.#host.clusterParts.membership.members().map(({ name }) => name);
+    const listMissing = (id = ''): string[] => current.filter((name) => members.get(name)?.includes(id) === false);
+    const key = this.keyToWrite() ?? this.#ids.find((id) => listMissing(id).length === 0);
+    if (key === undefined) throw toMissingKeyError(what, listMissing(this.#ids[0]));
     return key;
   }
 
@@ -197,7 +204,7 @@ export class KeyAgreement implements KeyChoice {
 
   /**
    * Updates `#members`, and returns the key ids of each current or recently departed member. A linked member that has
-   * announced nothing has no keys.
+   * announced nothing has no keys, unless its hello says that the announcement is still to come.
    */
   #keysOfMembers(): ReadonlyMap<string, MemberKeys['ids']> {
     const { membership, links } = this.#host.clusterParts;
@@ -205,9 +212,12 @@ export class KeyAgreement implements KeyChoice {
     const announced = this.#readAnnouncements('keys');
     for (const { name, epoch } of membership.members()) {
       const previous = this.#members.get(name);
-      const isLinked = links.findLink(name)?.peer.epoch === epoch;
+      const peer = links.findLink(name)?.peer;
+      const isLinked = peer?.epoch === epoch;
+      const hasNone = isLinked && !peer.capabilities.has(dataKeyTrait);
+      const unannounced = isLinked ? undefined : previous?.ids;
       const ids =
-        announced.get(name)?.split(',') ?? this.#findLastKnownKeys(name, epoch) ?? (isLinked ? [] : previous?.ids);
+        announced.get(name)?.split(',') ?? this.#findLastKnownKeys(name, epoch) ?? (hasNone ? [] : unannounced);
       this.#members.set(name, { epoch, ids, wasLinked: isLinked || previous?.wasLinked === true, atMs: nowMs });
     }
     // `announced` has an entry for every current member, even one that has announced nothing.

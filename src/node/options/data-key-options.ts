@@ -14,7 +14,7 @@ export const dataKeyFields = fields({
   /**
    * Encrypts the secrets in data directories, the registry and backups: at least 32 random characters, the same on all
    * nodes. Keep a copy, because no backup can be restored without it.
-   * @defaultValue none: secrets are stored as plain text, and the node warns
+   * @defaultValue none: the cluster refuses to store a new secret
    */
   dataKey: secret({ min: lengthMin, variable: 'SCALEBUS_DATA_KEY' }),
   /** Up to eight keys used only for decryption, during a data key rotation or to read an old backup. */

@@ -5,7 +5,7 @@ import type { Given, Resolved } from '../../config/field.ts';
 import { read } from '../../config/read.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.ts';
-import { listSetupTraits } from '../../host/member-traits.ts';
+import { dataKeyTrait, listSetupTraits } from '../../host/member-traits.ts';
 import { hasDataOption } from '../../host/replication-factor.ts';
 import { durableTraitFor040 } from '../../host/upgrade-from-0.4.ts';
 import { countVoters, type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.ts';
@@ -45,7 +45,11 @@ export function resolveNodeOptions(options: NodeOptions, sources: OptionSources)
     ...core,
     edge: validated.edge && resolveEdge(validated.edge, core.name, sources),
     registry,
-    traits: [...listSetupTraits(hasData, countVoters(registry)), ...(hasData ? [durableTraitFor040] : [])],
+    traits: [
+      ...listSetupTraits(hasData, countVoters(registry)),
+      ...(hasData ? [durableTraitFor040] : []),
+      ...(core.dataKeys.length > 0 ? [dataKeyTrait] : []),
+    ],
     ...(validated.engine === 'rsocket-js' && { loadEngine }),
   };
 }

@@ -21,6 +21,7 @@ import { type Digest, type Draft, toFileErrors, readSources, combineErrors, text
 import { checkInCluster } from './resource-checker.ts';
 import { headPath, type IsErased, type LogWrites, type ResourceLog, type Encryption } from './resource-log.ts';
 import type { ResourceMirror } from './resource-mirror.ts';
+import { findNewSecret } from './find-new-secret.ts';
 import { sortByNeeds } from './sort-by-needs.ts';
 import {
   isSameResource,
@@ -59,6 +60,8 @@ export interface EditorDeps extends LossDeps {
   /** The accounts from the node's options. */
   readonly fixedAccess: FixedAccess;
   readonly dataKeys: DataKeys;
+  /** Whether a commit can reach a disk: that of a member, or of an external registry. */
+  readonly reachesDisk: () => boolean;
   /** Parser limits for the documents of operators. Tenants have their own. */
   readonly yamlLimits: YamlLimits;
   /** Returns the field declarations of a built-in kind. */
@@ -473,7 +476,7 @@ export class ResourceEditor {
     edit: Edit,
     options: EditOptions | undefined,
   ): Promise<ResourceCommit & Required<Pick<ReturnType<Edit>, 'next' | 'given'>>> {
-    const { mirror, clock, createUniqueId: unique, dataKeys } = this.#deps;
+    const { mirror, clock, createUniqueId: unique } = this.#deps;
     const { author, dryRun, purge } = { ...options };
     for (let tries = 0; tries < triesMax; tries += 1) {
       const { log, headRevision } = await mirror.current();
@@ -484,6 +487,8 @@ export class ResourceEditor {
       if (author !== undefined && changes.length > 0) {
         await this.#administrators.requireAdministrator(author, log.resources, next);
       }
+      const changed = changes.flatMap(({ id }) => next.get(id) ?? []);
+      const encryption = await this.#chooseEncryption(log, changed);
       const planned = { log, next, changes, purged: purge === true ? ids : undefined };
       const { graces: gracePeriods, changes: described } = options
         ? await findLosses(this.#deps, planned)
@@ -492,7 +497,7 @@ export class ResourceEditor {
       if (dryRun === true || changes.length + gracePeriods.length === 0) return result;
       const revision = log.revision + 1;
       const resources: StoredResource[] = [];
-      for (const resource of changes.flatMap(({ id }) => next.get(id) ?? [])) resources.push({ ...resource, revision });
+      for (const resource of changed) resources.push({ ...resource, revision });
       const writes = log.append(
         {
           revision,
@@ -503,13 +508,23 @@ export class ResourceEditor {
           ...(gracePeriods.length > 0 && { graces: gracePeriods }),
         },
         unique(),
-        findEncryption(dataKeys),
+        encryption,
         isErased,
       );
       const markers = changesToMarkers(changes, isErased);
       if (await this.#write(writes, headRevision, markers)) return { ...result, revision };
     }
     throw new ClusterError('conflict', 'other nodes change the resources all the time: try again');
+  }
+
+  /** Returns how to encrypt a commit. It may stay plain only if it stores no new secret; otherwise this rejects. */
+  async #chooseEncryption(log: ResourceLog, changed: readonly StoredResource[]): Promise<Encryption | undefined> {
+    const { dataKeys: keys, reachesDisk, clock, findFields } = this.#deps;
+    const key = keys.keyChoice?.keyToWrite();
+    if (key !== undefined) return { keys, key };
+    if (!reachesDisk()) return undefined;
+    const secret = await findNewSecret({ clock, findFields, pause: this.#pause }, log, changed);
+    return secret === undefined ? undefined : { keys, key: keys.requireKey(secret) };
   }
 
   /**
@@ -555,11 +570,6 @@ function amend(
     const replaced = replace(result.given ?? [], log.resources).map((one) => [one.id, one] as const);
     return replaced.length === 0 ? result : { ...result, next: new Map([...result.next, ...replaced]) };
   };
-}
-
-function findEncryption(keys: DataKeys): Encryption | undefined {
-  const key = keys.keyChoice?.keyToWrite();
-  return key === undefined ? undefined : { keys, key };
 }
 
 function takeDeletions(paths: string[]): { readonly type: 'delete'; readonly path: string }[] {

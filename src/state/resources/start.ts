@@ -8,7 +8,6 @@ import { type CheckerDeps, checkHere } from './resource-checker.ts';
 import { type EditOptions, ResourceEditor } from './resource-editor.ts';
 import { ResourceMirror } from './resource-mirror.ts';
 import { ResourceRunner } from './resource-runner.ts';
-import { createSecretSearch } from './secret-search.ts';
 import { kindOf } from './stored-resource.ts';
 import type { ResourceKind } from '../../host/resource-kind.ts';
 import type { Resources } from './api.ts';
@@ -25,6 +24,7 @@ import { authorHeader, readCommitOptions, resourceService, toIds } from './api/r
 import { readResourceFiles } from './api/resource-files.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { registry as registryFeature } from '../registry/feature.ts';
+import type { RegistryProvider } from '../registry/api/registry-backend.ts';
 import { nodeSinksOf } from '../sinks/api/node-sinks-of.ts';
 import { unlistDeleted } from './unlist-deleted.ts';
 import { boolean, fields, list, text } from '../../config/kinds.ts';
@@ -48,6 +48,7 @@ import { tagsFor040 } from '../../host/upgrade-from-0.4.ts';
 export interface ResourcesHostOptions {
   readonly access: LiveAccess;
   readonly resources: { readonly codeKey?: string };
+  readonly registry: { readonly backend?: RegistryProvider | undefined };
 }
 
 const commitFields = fields({ dryRun: boolean(), purge: boolean() });
@@ -82,6 +83,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const random = parts.random.fork('resources');
   const createUniqueId = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
   const findFields = (kind: string): Field | undefined => kindDeclarations.get(kind)?.fields;
+  const { backend } = node.options.registry;
   const editor = new ResourceEditor({
     ...checkerDeps,
     registry,
@@ -95,6 +97,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     refuseDeleted: (tenants) => refuseDeleted(node, tenants),
     warnOfData: (tenants) => warnOfData(node, tenants),
     dataKeys,
+    reachesDisk: () => dataKeys.reachesDisk() || (backend !== undefined && backend.isInMemory !== true),
     passwords: passwordsOf(node),
     fixedAccess: node.options.access.fixed,
     yamlLimits: findYamlLimits(node.environment.readHeap?.().limitBytes ?? 0),
@@ -148,20 +151,15 @@ async function startRunning({ startup }: HostNode, mirror: ResourceMirror, runne
 
 /**
  * Connects the resources to the keys that encrypt stored secrets (*data keys*). When a key is rotated, the stored
- * resources are re-encrypted. Without a key, a warning is logged if a resource contains a secret.
+ * resources are re-encrypted.
  */
 function connectEncryption(node: HostNode, mirror: ResourceMirror, editor: ResourceEditor): void {
-  const { clock, logger } = node.parts;
   const dataKeys = dataKeysOf(node);
   dataKeys.holders.add({ isConverted: (key) => mirror.isEncryptedWith(key), convert: (key) => editor.reencrypt(key) });
-  const search = createSecretSearch({ keys: dataKeys, clock, show: (resource) => editor.show(resource) });
   mirror.changes.add(() => {
     const [key] = dataKeys.ids;
     // The first key is the current one. Report commits that are not encrypted with it, so that they get re-encrypted.
     if (key !== undefined && !mirror.log.isEncryptedWith(key)) dataKeys.oldValueListeners.tell();
-    search(mirror.log.resources).catch((error: unknown) =>
-      logger.debug('a resource was not searched for secrets', { error }),
-    );
   });
 }
 

@@ -54,7 +54,6 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
         findWillDelayMs: () => 0,
         awaitsDevices: () => false,
       },
-      onPlainSecret: () => undefined,
     },
     { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },
     {

@@ -14,7 +14,7 @@ const [first, second] = ['the first key, which has 32 characters', 'the second k
 const clusterKey = 'the cluster key, which has 32 characters';
 const accountOf = (key: string): string => `kind: account\nname: hall\nkey: ${key} of the account`;
 
-/** Nodes with disks. The node `a` is the voter of the registry. */
+/** Nodes with disks. The node `a` is the voter of the registry. Without a key they store plain text, as 0.4.0 did. */
 class Vault extends SimCluster {
   readonly lines: string[] = [];
 
@@ -121,7 +121,6 @@ describe('the data key @slow', () => {
     const vault = await Vault.of({ a: {}, b: {} });
     await vault.plant('PLANTED-0');
     await vault.plant('PLANTED-1');
-    assert.equal(vault.lines.filter((line) => line.includes('stored as plain text')).length, 2);
     await vault.restart('a', { dataKey: first });
     await vault.pass(40_000);
     await vault.plant('PLANTED-2');
@@ -495,12 +494,19 @@ describe('the data key @slow', () => {
     await vault.joinUnlinked({});
     assert.match(vault.concerns().join(), /because the key of x is not known/);
     await vault.applyAccount('PLANTED-1');
-    assert.equal(vault.lines.filter((line) => line.includes('plain text although')).length, 1);
     await vault.settle(vault.stop('x'));
     await vault.pass(3000);
     await vault.plant('LATER');
     assert.deepEqual(vault.find('LATER'), []);
     await vault.complete();
+    assert.deepEqual(vault.find('PLANTED'), []);
+  });
+
+  it('encrypts a new secret although the key of a member without a link is unknown', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    vault.needsDataKey = true;
+    await vault.joinUnlinked({});
+    await vault.applyAccount('PLANTED-1');
     assert.deepEqual(vault.find('PLANTED'), []);
   });
 

@@ -8,7 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import mqtt from 'mqtt';
+import { parseAllDocuments } from 'yaml';
 import { createProgram } from '../../../src/cli/commands.ts';
+import { loadDocumentKinds } from '../../../src/cli/file-schemas.ts';
 import type { FieldPath } from '../../../src/config/field.ts';
 import { consoleFields } from '../../../src/console/console-options.ts';
 import { operations as ownOperations } from '../../../src/console/operations.ts';
@@ -21,14 +23,9 @@ import { KeptTerminal } from '../../cli/cli-fixture.ts';
 import { listSecrets } from '../../config/declared-secrets.ts';
 import { Client } from '../console/console-fixture.ts';
 import { eventually } from '../process-fixture.ts';
+import { listPlantedResources, pem, tls, word } from './planted-resources.ts';
 
-/** Every secret has this word, also the data key. */
-const word = 'PLANTED';
 const password = `${word} password`;
-
-const pem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
-/** A reader of PEM skips what follows the key, and needs no passphrase for this one. */
-const tls = { cert: pem('node-a'), key: `${pem('node-a-key')}${word}\n`, passphrase: `${word} passphrase` };
 
 const documentsFor = (server: string): string => `
 kind: account
@@ -37,6 +34,10 @@ password: ${password}
 key: ${word} key of the account
 manage: ['*']
 subscribe: [/mqtt/**]
+---
+kind: account
+name: visitor
+password: ${password}
 ---
 kind: account
 name: hall
@@ -129,8 +130,22 @@ function hasSecret(text: string): boolean {
 
 function hasSecretAt(value: unknown, [step, ...rest]: FieldPath): boolean {
   if (step === undefined) return typeof value === 'string' && hasSecret(value);
-  const parts = step === '*' ? Object.values(value ?? {}) : [readField(value, String(step))];
+  const parts = step === '*' || step === 0 ? Object.values(value ?? {}) : [readField(value, String(step))];
   return parts.some((part) => hasSecretAt(part, rest));
+}
+
+/** Returns the fields that a kind declares as secrets, and in which none of the documents has one. */
+async function findUnplanted(text: string): Promise<readonly string[]> {
+  const documents = parseAllDocuments(text, { logLevel: 'silent' }).map((document): unknown => document.toJS());
+  return [...(await loadDocumentKinds())].flatMap(([kind, { fields }]) => {
+    const ofKind = documents.filter((document) => readField(document, 'kind') === kind);
+    // A step has the same fields wherever it is nested.
+    const toPlace = (path: FieldPath): FieldPath =>
+      kind === 'rule' ? ['steps', 0, ...path.slice(path.lastIndexOf(0) + 1)] : path;
+    const missing = listSecrets(fields).filter((path) => !ofKind.some((one) => hasSecretAt(one, toPlace(path))));
+    // The address of a mail server takes no login and no path, and so has no room for a secret.
+    return missing.map((path) => `${kind} ${path.join('.')}`).filter((place) => !place.endsWith('mail.server'));
+  });
 }
 
 /** A provider that refuses the secret of its client, and quotes it. */
@@ -279,7 +294,9 @@ describe('planted secrets', () => {
     ];
     assert.deepEqual(missing, [], 'options that are declared as secrets, and have none here');
 
-    const text = documentsFor(server);
+    const more = listPlantedResources(new URL(issuer).host).map((document) => JSON.stringify(document));
+    const text = [documentsFor(server), ...more].join('\n---\n');
+    assert.deepEqual(await findUnplanted(text), [], 'fields that are declared as secrets, and have none here');
     const files = { 'hall.key': { base64: btoa(`${word} key in a file`) } };
     await node.resources.wait((await node.resources.apply([{ file: 'plant.yaml', text, files }])).revision);
     const tenant = new Client(page.url).as('admin@acme', password);
@@ -300,7 +317,7 @@ describe('planted secrets', () => {
     });
 
     const { answers, made } = await useLogins(page.url);
-    for (const user of ['anna', 'admin@acme']) answers.push(...(await readRoutes(page.url, user)));
+    for (const user of ['anna', 'admin@acme', 'visitor']) answers.push(...(await readRoutes(page.url, user)));
     answers.push(...(await readChanges(page.url, server)));
     const terminal = new KeptTerminal();
     terminal.env['SCALEBUS_KEY'] = ofNode.key;

@@ -31,6 +31,7 @@ import { resolveNodeOptions } from '../../../src/node/options/node-options.ts';
 import { Client, key } from '../console/console-fixture.ts';
 import { eventually } from '../process-fixture.ts';
 import { LimitedClock } from './limited-clock.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 /** The text of a file of the test certificates. */
 export function pem(name: string): string {
@@ -128,6 +129,7 @@ export class Site {
       seeds: [],
       logger: false,
       data: join(this.#folder, options.name),
+      dataKey,
       ...options,
     };
     const resolved = resolveNodeOptions(given, createOptionSources());

@@ -11,6 +11,7 @@ import {
 } from '../../../src/index.ts';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
 import { joinTimeoutMs } from '../../patient-join.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 export const key = 'a key for all test accounts';
 
@@ -85,7 +86,7 @@ export class Consoles {
   async startNode(options: NodeOptions = {}): Promise<ClusterNode> {
     const seeds = this.#nodes.slice(0, 1).map(({ address }) => address);
     const name = `n${this.#nodes.length}`;
-    const node = createNode({ name, port: 0, seeds, joinTimeoutMs, logger: false, ...options });
+    const node = createNode({ name, port: 0, seeds, joinTimeoutMs, dataKey, logger: false, ...options });
     this.#nodes.push(node);
     await node.start();
     return node;

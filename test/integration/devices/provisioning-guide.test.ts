@@ -8,6 +8,7 @@ import { readNamedBlock } from '../../docs/snippets.ts';
 import { pem } from '../access/site.ts';
 import { eventually } from '../process-fixture.ts';
 import { codeOf, nextMessage, RealBrokers } from '../real-brokers.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const readBlock = (name: string): string => readNamedBlock('docs/guide/provisioning.md', name);
 const commands = readBlock('rotate');
@@ -22,7 +23,7 @@ describe('the guide to provisioning', function () {
       process.env['PRODUCT_BOILER'] = secret;
       brokers.onEnd(() => delete process.env['PRODUCT_BOILER']);
       brokers.file('secret.txt', secret);
-      const options = { registry: true, data: brokers.file('data') };
+      const options = { registry: true, data: brokers.file('data'), dataKey };
       const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] }, options);
       const type = async (words: readonly string[]): Promise<void> => {
         const terminal = new KeptTerminal();
@@ -69,7 +70,7 @@ describe('the commands that rotate secrets', function () {
   const brokers = new RealBrokers();
 
   it('work as the guide says', async () => {
-    const { node } = await brokers.start({ devices: true }, { registry: true, data: brokers.file('data') });
+    const { node } = await brokers.start({ devices: true }, { registry: true, data: brokers.file('data'), dataKey });
     const text = 'kind: product\nname: boiler\nprovisioning: { secret: from-the-factory-2030 }';
     await node.resources.apply([{ file: 'boiler.yaml', text }]);
     await node.devices.put('boiler/b1', { secrets: { password: 'old' } });

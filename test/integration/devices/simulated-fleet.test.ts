@@ -4,6 +4,7 @@ import type { SimulatedEvent } from '../../../src/features/devices/simulated/mac
 import { simulateDevices } from '../../../src/index.ts';
 import { eventually } from '../process-fixture.ts';
 import { RealBrokers } from '../real-brokers.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const productSecret = 'from-the-factory-2030';
 const product = { name: 'lamp', properties: { level: { type: 'integer', min: 0, max: 100, write: true } } } as const;
@@ -15,7 +16,7 @@ describe('a simulated fleet', function () {
 
   for (const download of ['auto', 'mqtt'] as const) {
     it(`is provisioned, configured and updated by a real node, with the download ${download}`, async () => {
-      const options = { data: brokers.file('data'), registry: true, files: { listen: '127.0.0.1:0' } };
+      const options = { data: brokers.file('data'), dataKey, registry: true, files: { listen: '127.0.0.1:0' } };
       const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] }, options);
       const apply = (document: object): Promise<unknown> =>
         node.resources.apply([{ file: 'fleet.json', text: JSON.stringify(document) }]);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
@@ -16,6 +16,7 @@ import { hashAll, hashOf, makeBytes, mebibyte } from '../../features/files/file-
 import { pem } from '../access/site.ts';
 import { type Client, Consoles, key } from '../console/console-fixture.ts';
 import { eventually } from '../process-fixture.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const bytes = makeBytes(2 * mebibyte + 9);
 const sha256 = hashOf(bytes);
@@ -175,6 +176,8 @@ describe('the guide to files', function guide() {
     writeFileSync(partial, bytes.subarray(0, 12_345));
     await type('file get resumed ./ --resume');
     assert.equal(hashOf(readFileSync(join(folder, 'resumed'))), sha256);
+    await type('file get resumed ./');
+    if (process.platform !== 'win32') assert.equal(statSync(join(folder, 'resumed')).mode & 0o777, 0o600);
     assert.match(await type('file put ./none'), /cannot read .*none/);
   });
 
@@ -187,7 +190,16 @@ describe('the guide to files', function guide() {
     await node.stop();
     const files = { listen: '127.0.0.1:0', tls: { cert: pem('node-a'), key: pem('node-a-key') } };
     const port = Number(node.address.split(':')[1]);
-    const restored = createNode({ name: node.name, port, seeds: [], logger: false, registry: true, data, files });
+    const restored = createNode({
+      name: node.name,
+      port,
+      seeds: [],
+      logger: false,
+      registry: true,
+      data,
+      dataKey,
+      files,
+    });
     await restored.start();
     try {
       assert.equal(await hashAll(restored.files.get('saved')), sha256);

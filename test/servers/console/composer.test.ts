@@ -11,6 +11,7 @@ import { type ClusterNode, createConsole, createNode } from '../../../src/index.
 import { eventually } from '../../integration/process-fixture.ts';
 import { skipWithout } from '../needs.ts';
 import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const key = 'a password for the test';
 const plant = `
@@ -104,7 +105,7 @@ describe('the rule composer in Chromium', function inChromium() {
       ben: { key, view: ['alarms', 'rules'], devices: ['boiler/b2'] },
       rolf: { key, manage: ['rules'] },
     };
-    node = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, accounts, logger: false });
+    node = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, dataKey, accounts, logger: false });
     const server = createServer();
     stops.push(
       () => rmSync(data, { recursive: true }),

@@ -10,6 +10,7 @@ import { type ClusterNode, createConsole, createMqttBroker, createNode } from '.
 import { eventually } from '../../integration/process-fixture.ts';
 import { skipWithout } from '../needs.ts';
 import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const key = 'a password for the test';
 const boiler = `
@@ -83,7 +84,7 @@ describe('the pages of devices and products in Chromium', function inChromium() 
       ben: { key, view: ['devices'] },
       carl: { key, manage: ['devices'], devices: ['site=north'] },
     };
-    node = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, accounts, logger: false });
+    node = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, dataKey, accounts, logger: false });
     stops.push(
       () => rmSync(data, { recursive: true }),
       () => node.stop(),

@@ -10,6 +10,7 @@ import { type ClusterNode, createConsole, createNode } from '../../../src/index.
 import { declaredKinds } from '../../../web/forms/declared-kinds.ts';
 import { skipWithout } from '../needs.ts';
 import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const password = 'a password for the test';
 
@@ -26,7 +27,7 @@ describe('the forms of the console in Chromium', function inChromium() {
     skipWithout(this, ['chromium', '--version']);
     const data = mkdtempSync(join(tmpdir(), 'scalebus-forms-'));
     const accounts = { anna: { key: password, manage: ['*'] } };
-    node = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, accounts, logger: false });
+    node = createNode({ name: 'hub', port: 0, seeds: [], registry: true, data, dataKey, accounts, logger: false });
     stops.push(
       () => rmSync(data, { recursive: true }),
       () => node.stop(),

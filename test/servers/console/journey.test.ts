@@ -12,6 +12,7 @@ import type { Locator, Page, Request } from 'playwright-core';
 import { eventually, Programs } from '../../integration/process-fixture.ts';
 import { skipWithout } from '../needs.ts';
 import { type ConsoleTab, openConsoleTab } from './console-tab.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const password = 'a password for the test';
 const firstViewBytesMax = 150_000;
@@ -69,7 +70,7 @@ describe("an operator's journey through the console, starting from an empty clus
     await once(hook, 'listening');
     hookUrl = `http://127.0.0.1:${(hook.address() as AddressInfo).port}/`;
     const config = join(folder, 'node.yaml');
-    writeFileSync(config, JSON.stringify({ name: 'hub', data: 'data', seeds: [], accounts }));
+    writeFileSync(config, JSON.stringify({ name: 'hub', data: 'data', dataKey, seeds: [], accounts }));
     const ports = ['--listen', '--mqtt', '--http'].flatMap((flag) => [flag, '127.0.0.1:0']);
     const node = programs.runCommand('hub', ['node', '--config', config, '--registry', '--json', ...ports]);
     brokerUrl = `mqtt://${(await node.until(/"mqtt".*"address":"([^"]+)"/, 0, 90_000))[1]}`;

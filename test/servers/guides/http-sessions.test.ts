@@ -11,6 +11,7 @@ import { buildTimeoutMs } from '../../integration/built-package.ts';
 import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.ts';
 import { rootFolder } from '../../integration/process-fixture.ts';
 import { skipWithout } from '../needs.ts';
+import { dataKey } from '../../fixtures/data-key.ts';
 
 const fixture = (name: string): string => join(rootFolder, 'test/fixtures/tls', `${name}.pem`);
 
@@ -139,6 +140,7 @@ describe('the commands of the guide to security', function guide() {
   });
 
   it('restrict the client of a listener to the device that its certificate names', async () => {
+    reader.env['SCALEBUS_DATA_KEY'] = dataKey;
     await reader.node('scalebus node --registry --data data');
     copyFileSync(fixture('node-a'), 'server.pem');
     copyFileSync(fixture('node-a-key'), 'server.key');

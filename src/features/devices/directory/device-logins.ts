@@ -7,7 +7,7 @@ import type { Owners } from './directory-calls.ts';
 import { type DirectoryContext, reportRetry } from './directory-context.ts';
 import type { HeldDevices } from './held-devices.ts';
 import { tenantFullMessage } from './registrations.ts';
-import { hasPlainSecret, openEntry } from './sealed-secrets.ts';
+import { openEntry } from './sealed-secrets.ts';
 import { OverlapTimers } from './secrets/overlap-timers.ts';
 import { thrownToFields } from '../../../base/handler-bugs.ts';
 import { findTenant, toClusterName } from '../../../base/tenant-names.ts';
@@ -132,12 +132,9 @@ export class DeviceLogins {
 
   /** Decrypts the secrets of an entry. Returns `undefined` if that fails. */
   #decryptEntry(name: string, stored: DeviceEntry): DeviceEntry | undefined {
-    const { dataKeys, onPlainSecret, logger } = this.#context;
+    const { dataKeys, logger } = this.#context;
     try {
-      const entry = openEntry(dataKeys, name, stored);
-      // Warn of an unencrypted secret, unless that warning has been given or does not apply.
-      if (dataKeys.wouldWarn && hasPlainSecret(stored)) onPlainSecret();
-      return entry;
+      return openEntry(dataKeys, name, stored);
     } catch (error) {
       // Debug level suffices: `DataKeys` reports a missing key itself, and the refusal goes into the device's log.
       logger.debug('the secrets of a device cannot be decrypted', { device: name, error });

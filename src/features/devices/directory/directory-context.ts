@@ -30,8 +30,6 @@ export interface DirectoryContext {
   readonly hold: Pick<RolloutHooks, 'isUpdating'>;
   /** The keys that encrypt stored secrets. */
   readonly dataKeys: DataKeys;
-  /** Called when this node has stored or read an unencrypted secret. */
-  readonly onPlainSecret: () => void;
   /** This node. Its epoch, a number that identifies one run of a node, can change. */
   readonly self: NodeId;
   /** The epoch of each member, by name. */

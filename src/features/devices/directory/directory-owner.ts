@@ -248,7 +248,7 @@ export class DirectoryOwner implements Owners {
     // Throws if the entry would grow while memory is short. `asked` says that a caller has requested the change, and
     // can be told of a refusal.
     throwRefusal(this.#records.findRefusal(name, 'asked', () => weigh(entry) - weigh(present)));
-    const stored = isAboutSecrets ? this.#secrets.seal(name, entry) : entry;
+    const stored = isAboutSecrets ? this.#secrets.seal(name, entry, present) : entry;
     await this.#records.write([{ name, before, after: { ...before, entry: stored } }]);
     if (entry.disabled === true) await this.#revoke(name, before, 'kicked');
     else if (!isEmpty(before) && invalidatesLogins(present, entry)) {
@@ -263,8 +263,10 @@ export class DirectoryOwner implements Owners {
   }
 
   #tryPut(name: string, change: OwnerCalls['tryPut'][0]): OwnerCalls['tryPut'][1] {
-    const { present, entry } = this.#applyChange(name, this.#records.read(name).entry, change);
+    const { present, entry, isAboutSecrets } = this.#applyChange(name, this.#records.read(name).entry, change);
     if (entry === present) return { result: 'unchanged', changes: [] };
+    // Called only for its refusal.
+    if (isAboutSecrets) this.#secrets.chooseKey(name, entry, present);
     return { result: present === undefined ? 'added' : 'changed', changes: listEntryChanges(present, entry) };
   }
 

@@ -1,12 +1,11 @@
-import { findTenant } from '../../../base/tenant-names.ts';
 import type { DataKeys, SecretHolder } from '../../../host/data-keys.ts';
 import type { DeviceEntry } from '../api.ts';
-import { changeSecrets, type SecretChange } from '../machine/secret-notes.ts';
+import { changeSecrets, isNoteName, type SecretChange } from '../machine/secret-notes.ts';
 import { changeEntry } from './device-entry.ts';
 import type { DirectoryContext } from './directory-context.ts';
 import type { OwnedRecords } from './owned-records.ts';
 import { forEachConcurrently } from './directory-budget.ts';
-import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.ts';
+import { isSealedWith, keyForNewSecret, openEntry, sealEntry } from './sealed-secrets.ts';
 
 /** Maximum number of records in one write. An entry has up to 16 KiB. */
 const recordsPerWrite = 50;
@@ -30,17 +29,24 @@ export class OwnedSecrets implements SecretHolder {
     this.#records = records;
   }
 
-  /** Converts a decrypted entry to its stored form. */
-  seal(name: string, entry: DeviceEntry): DeviceEntry {
+  /**
+   * Converts a decrypted entry to its stored form. `present` is the decrypted entry that it replaces. Without a data
+   * key, the secrets of that one stay as they are, and a new one is refused with `incompatible`.
+   */
+  seal(name: string, entry: DeviceEntry, present: DeviceEntry | undefined): DeviceEntry {
     if (entry.secrets === undefined) return entry;
-    const keyId = this.#keys.keyChoice?.keyToWrite();
-    // `keyToWrite` gives the key that the cluster has agreed on, or none while some member could not decrypt it. If
-    // that is not this node's newest key (`ids[0]`), the slot will need re-encryption later.
+    const keyId = this.chooseKey(name, entry, present);
+    // If that is not this node's newest key, the slot will need re-encryption later.
     if (keyId !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
-    if (keyId !== undefined) return sealEntry(this.#keys, keyId, name, entry);
-    this.#context.onPlainSecret();
-    // Without a key, the secrets stay plain. Those of a tenant have a form of their own.
-    return findTenant(name) === undefined ? entry : markEntry(entry);
+    return keyId === undefined ? entry : sealEntry(this.#keys, keyId, name, entry);
+  }
+
+  /** Returns the id of the key that `seal` uses, if any, or throws its refusal. */
+  chooseKey(name: string, { secrets = {} }: DeviceEntry, present: DeviceEntry | undefined): string | undefined {
+    const stored = new Set(Object.values(present?.secrets ?? {}));
+    // A note only repeats the current secret and earlier ones.
+    const hasNew = Object.entries(secrets).some(([one, secret]) => !isNoteName(one) && !stored.has(secret));
+    return hasNew ? keyForNewSecret(this.#keys, name) : this.#keys.keyChoice?.keyToWrite();
   }
 
   /**
@@ -54,7 +60,7 @@ export class OwnedSecrets implements SecretHolder {
     if (typeof secrets === 'string') return { refusal: secrets };
     // Write even if the secrets are unchanged. This may be the retry of a change whose first write is not confirmed
     // yet, and the caller must wait for that confirmation.
-    const after = { ...before, entry: this.seal(name, changeEntry({ ...entry, secrets }, {})) };
+    const after = { ...before, entry: this.seal(name, changeEntry({ ...entry, secrets }, {}), entry) };
     await this.#records.write([{ name, before, after }]);
     return {};
   }

@@ -4,15 +4,15 @@
  *
  * A secret is stored in one of three forms. A _marked_ name is one that begins with `sealedMark`:
  *
- * - `password: value` is a plain secret.
+ * - `password: value` is a plain secret, in memory or from before the cluster had a data key.
  * - `\0password: ciphertext` is an encrypted one.
- * - `\0password: unsealed:value` is a plain secret of a tenant's device.
+ * - `\0password: unsealed:value` is a plain secret of a tenant's device, as 0.4.0 has written it.
  */
 import { type DataKeys, keyIdOfSealed } from '../../../host/data-keys.ts';
 import type { DeviceEntry } from '../api.ts';
 import { isNoteName } from '../machine/secret-notes.ts';
 
-/** Prefix of the name of an encrypted secret, or of a tenant's. */
+/** Prefix of the name of an encrypted secret. */
 export const sealedMark = '\0';
 
 /** Prefix of a plain value under a marked name, in the position where an encrypted value has its key id. */
@@ -51,16 +51,12 @@ export function sealEntry(keys: DataKeys, key: string, device: string, entry: De
   return { ...entry, secrets: Object.fromEntries(sealed) };
 }
 
-/** Converts the plain secrets of a tenant's device to their stored form. */
-export function markEntry(entry: DeviceEntry): DeviceEntry {
-  if (entry.secrets === undefined) return entry;
-  const marked = Object.entries(entry.secrets).map(([name, value]) => [sealedMark + name, plainPrefix + value]);
-  return { ...entry, secrets: Object.fromEntries(marked) };
-}
-
-/** Checks whether a stored entry has an unencrypted secret. */
-export function hasPlainSecret({ secrets = {} }: DeviceEntry): boolean {
-  return Object.entries(secrets).some(([name, value]) => !name.startsWith(sealedMark) || value.startsWith(plainPrefix));
+/**
+ * Returns the id of the key with which to store a new secret of a device, or `undefined` if there is none and the
+ * cluster has no disk. Throws like `DataKeys.requireKey`.
+ */
+export function keyForNewSecret(keys: DataKeys, device: string): string | undefined {
+  return keys.reachesDisk() ? keys.requireKey(`a secret of device ${device}`) : keys.keyChoice?.keyToWrite();
 }
 
 /** Checks whether every secret of a stored entry is encrypted with this key. */

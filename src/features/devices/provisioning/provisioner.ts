@@ -7,6 +7,7 @@ import { remoteToHost } from '../../../base/ip-range.ts';
 import { findTenant } from '../../../base/tenant-names.ts';
 import { textToBytes } from '../../../base/text.ts';
 import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { WarningLog } from '../../../base/warning-log.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { hostOf } from '../../../host/host-of.ts';
 import { auditOf } from '../../../host/node-audit.ts';
@@ -47,10 +48,12 @@ export interface KeyRequest {
 export class Provisioner {
   readonly #node: HostNode;
   readonly #devices: NodeDevices;
+  readonly #warnings: WarningLog;
 
   constructor(node: HostNode, devices: NodeDevices) {
     this.#node = node;
     this.#devices = devices;
+    this.#warnings = new WarningLog(node.parts.clock, node.parts.logger);
   }
 
   /**
@@ -144,6 +147,10 @@ export class Provisioner {
       return secret;
     } catch (error) {
       auditOf(this.#node).record({ ...entry, result: error instanceof ClusterError ? error.code : errorText(error) });
+      // The remedy for a missing data key is the operator's, who does not see the response to the device.
+      if (readField(error, 'code') === 'incompatible') {
+        this.#warnings.warn('a device cannot be provisioned', owner, { device: name, error });
+      }
       throw error;
     }
   }

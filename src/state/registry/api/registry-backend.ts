@@ -117,6 +117,8 @@ export interface RegistryContext {
 
 /** Creates the back end for one node. */
 export interface RegistryProvider {
+  /** @internal True if the store never writes to a disk, so that secrets in it need no data key. */
+  readonly isInMemory?: boolean;
   /** MUST NOT wait for the store: the calls fail while it cannot be reached. */
   connect(context: RegistryContext): RegistryBackend | Promise<RegistryBackend>;
 }

@@ -65,7 +65,7 @@ function isSecret(fields: Field | undefined, path: FieldPath, text: string): boo
 }
 
 /** Whether an address that is declared as a secret can be shown, because it has no login, query or webhook path. */
-function isHarmlessAddress(name: string, text: string): boolean {
+export function isHarmlessAddress(name: string, text: string): boolean {
   if (!/(?:servers?|url|webhook|database)$/.test(name)) return false;
   return /^https?:/i.test(text) ? /^\w+:\/\/[\w.:[\]-]+\/?$/.test(text) : /^(?:[\w:+-]+\/\/)?[\w.:,/[\]-]+$/.test(text);
 }

@@ -11,6 +11,7 @@ import type { BridgeInfo } from '../../../../src/features/bridges/api.ts';
 import type { BridgeEndFixture } from '../../../../src/testing/index.ts';
 import { readNamedBlock } from '../../../docs/snippets.ts';
 import { eventually } from '../../../integration/process-fixture.ts';
+import { dataKey } from '../../../fixtures/data-key.ts';
 
 /** The time of the first report in these tests. */
 export const startMs = 1_790_000_000_123;
@@ -64,6 +65,7 @@ export class EndRig {
         port: 0,
         seeds: [],
         data,
+        dataKey,
         logger: { error: warn, warn, info() {}, debug() {} },
       });
       await this.#node.start();

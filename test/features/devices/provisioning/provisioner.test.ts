@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { errorText } from '../../../../src/base/errors.ts';
+import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
 import { textToBytes } from '../../../../src/base/text.ts';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.ts';
 import { productsOf } from '../../../../src/features/devices/api/node-products.ts';
@@ -9,6 +11,7 @@ import { auditOf } from '../../../../src/host/node-audit.ts';
 import { guessesOf } from '../../../../src/host/node-guesses.ts';
 import { watchTopics } from '../directory/fleet-fixture.ts';
 import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.ts';
+import { Site } from '../network/listeners/site.ts';
 import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } from './provisioning-site.ts';
 
 describe('provisioning', function suite() {
@@ -43,6 +46,20 @@ describe('provisioning', function suite() {
     assert.deepEqual(results.map(({ result }) => result).toSorted(), ['done', 'done', 'unauthorized']);
     await site.pass(60_000);
     assert.deepEqual([one.state, other.state, device.state], ['away', 'away', 'connected']);
+  });
+
+  it('issues no secret and adds no device on a disk without a data key, and logs the remedy', async () => {
+    const errors: string[] = [];
+    const warn = (_message: string, fields?: LogFields): void => void errors.push(errorText(fields?.['error']));
+    const site = await Site.openWith({ data: 'data', logger: { ...silentLogger, warn } });
+    await site.load(loadProvisioner(site.node('a')));
+    await site.deploy(product());
+    site.needsDataKey = true;
+    await startBrokers(site, { logins: [{ kind: 'devices' }] }, ['a']);
+    const device = await knock(site, 'p/d');
+    assert.match((await device.say('p/d/ask/provision'))[0] ?? '', /"incompatible"/);
+    assert.match(errors.join(), /storing a secret of device p\/d needs a data key/);
+    assert.equal(await site.settle(site.node('a').devices.tryPut('p/d', {})).then(({ result }) => result), 'added');
   });
 
   it('accepts only devices with an entry unless the product allows others, including those of a tenant', async () => {

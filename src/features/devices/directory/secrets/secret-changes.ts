@@ -7,7 +7,7 @@ import type { Owners } from '../directory-calls.ts';
 import type { DirectoryContext } from '../directory-context.ts';
 import type { HeldDevices } from '../held-devices.ts';
 import type { Holders } from '../holders.ts';
-import { openEntry } from '../sealed-secrets.ts';
+import { keyForNewSecret, openEntry } from '../sealed-secrets.ts';
 
 export interface SecretChangesDeps {
   readonly context: DirectoryContext;
@@ -55,6 +55,8 @@ export class SecretChanges {
    */
   async issue(device: string, name: string, isUnknown: boolean): Promise<string> {
     const { context, register, localDevices: held } = this.#deps;
+    // Refuse before the registration, which would leave a device without a secret.
+    keyForNewSecret(context.dataKeys, device);
     if (isUnknown && !(await register(device))) {
       throw new ClusterError('overloaded', 'its tenant cannot have more devices');
     }
@@ -86,6 +88,7 @@ export class SecretChanges {
     };
     // A dry run, so that a refused rotation broadcasts nothing.
     throwIfRefused(changeSecrets({ entry }, change));
+    keyForNewSecret(context.dataKeys, device);
     // Tell all nodes when the old secret expires before changing it. In the other order, a crash in between would leave
     // the connections with the old secret open forever.
     await holders.broadcastOverlap({ device, ...overlap });
