@@ -5,7 +5,7 @@ import { CancelSource } from '../../src/base/cancel.ts';
 import { createLogger, type LogFields } from '../../src/base/logger.ts';
 import { textToBytes } from '../../src/base/text.ts';
 import { openConsole } from '../../src/console/open-console.ts';
-import { call, defineService, stream } from '../../src/index.ts';
+import { call, defineObject, defineService, stream } from '../../src/index.ts';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
 import { sentToText } from './sent-text.ts';
@@ -15,7 +15,7 @@ const shop = defineService('shop', { version: '1.0.0', methods });
 const key = 'the password of an account';
 const accounts = {
   customer: { key, call: ['shop'], request: ['/price'], start: ['invoice'] },
-  admin: { key, view: ['registry'] },
+  admin: { key, view: ['registry'], manage: ['objects'] },
 };
 const codec = createMsgpackCodec({ codeGeneration: false });
 
@@ -77,6 +77,12 @@ describe('an unexpected error of a handler', () => {
       assertHidden(await send('/api/request', { topic: '/price' }));
     }
     await assert.rejects(cluster.settle(a.rpc.client(shop).order()), /ann@example.com/);
+  });
+
+  it('is hidden too if the method of an object throws it', async () => {
+    const { a, send, assertHidden } = await start();
+    await cluster.settle(a.objects.define(defineObject('cart', { state: () => ({}), methods: { add: breakHere } })));
+    assertHidden(await send('/api/objects/cart/add', { key: '7' }, 'admin'));
   });
 
   it('is hidden too if the schema of the input throws it', async () => {

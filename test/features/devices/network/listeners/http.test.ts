@@ -205,6 +205,15 @@ describe('devices on HTTP', function suite() {
     });
     assert.match(await ask(site, post('/d1', 'it')), /200 OK.*got it$/s);
   });
+
+  it('receive only a log id for a bug in their protocol', async () => {
+    const site = await Site.open();
+    const decode = (): never => {
+      throw new TypeError('ann@example.com is not a function');
+    };
+    await site.listen({ listen, protocol: defineDeviceProtocol({ decode }) });
+    assert.match(await ask(site, post('/d1', 'it')), /payload-invalid: an unexpected error occurred \(log id \w{8}\)/);
+  });
 });
 
 describe('devices on WebSocket', function suite() {
