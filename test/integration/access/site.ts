@@ -98,6 +98,8 @@ export class Site {
       devices: { protocol: await loadDeviceProtocol(['json', 'thingsboard']) },
       aclFile: this.file('acl', 'topic boiler/anybody/#\nuser admin\ntopic #\npattern boiler/%u/#'),
       logins: await this.#createLogins(),
+      // Only in a common group could a client take the messages of another account.
+      sharedGroups: { '*': ['*'] },
     });
     const opened = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
     await Promise.all([broker.start(), opened.start()]);

@@ -49,4 +49,24 @@ describe('a login of the broker, without any option', function suite() {
     await brokers.cluster.pass(3000);
     assert.deepEqual([receivedBy(three), receivedBy(eve)], [['6', '7'], numbers(8)]);
   });
+
+  it('gets the messages of its group that arrived while its node was down, although another login had them @slow', async () => {
+    const brokers = new SimBrokers(1, nodes, { sessionCopies: 1 }, { data: '/data' });
+    brokers.openLogins = () => [authenticate];
+    await brokers.startAll();
+    await brokers.cluster.pass(6000);
+    const join = (clientId: string, username: string): Promise<SimMqttClient> =>
+      connect(brokers, 'a', { clientId, username, filters: ['$share/jobs/a'] });
+    const members: SimMqttClient[] = [];
+    for (const id of numbers(8)) members.push(await join(id, `user ${id}`));
+    assert.deepEqual(new Set(numbers(8).map((id) => brokers.placeOf(id).owner === 'a')), new Set([true, false]));
+    for (const member of members) member.drop();
+    await brokers.cluster.pass(500);
+    brokers.cluster.failPower(...nodes);
+    await brokers.start(['a']);
+    await publish(brokers, 'a', 'a', ['job']);
+    await brokers.startAll();
+    await brokers.cluster.pass(12_000);
+    for (const member of members) assert.deepEqual((await connect(brokers, 'b', member)).payloads, ['job']);
+  });
 });
