@@ -28,7 +28,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* The config file of a node. */}}
 {{- define "scalebus.config" -}}
-{{- $own := dict -}}
+{{- /* A node warns of a file without any field. */ -}}
+{{- $own := dict "resources" (dict) -}}
 {{- if .Values.tls.clientsSecret -}}
 {{- $_ := set $own "mqttBroker" (dict "tls" (dict "cert" "/run/secrets/clients/tls.crt" "key" "/run/secrets/clients/tls.key")) -}}
 {{- end -}}
