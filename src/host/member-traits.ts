@@ -2,7 +2,7 @@
  * Traits: strings that a node announces in the hello message of each link, so that its peers know how it is set up.
  */
 import { type Links, traitPrefix } from '../cluster/link/api.ts';
-import type { ClusterParts } from './cluster-parts.ts';
+import type { Membership } from '../cluster/membership/api.ts';
 
 /** Announced by a node with a data directory. Its services would reveal this too, but only later in its start. */
 export const dataDirectoryCapability: string = `${traitPrefix}data-folder`;
@@ -31,7 +31,7 @@ export function listPeersWithVoters(links: Links): readonly string[] {
 /**
  * Returns the other live members that have a data directory, or that have no link yet and so may have one.
  */
-export function findStoringMembers({ membership, links }: Pick<ClusterParts, 'membership' | 'links'>): string[] {
+export function findStoringMembers({ membership, links }: { readonly membership: Membership; readonly links: Links }): string[] {
   return membership.members().flatMap(({ name, epoch, status }) => {
     // `epoch` identifies one start of a node. With a fixed member list, a member that has not been seen has epoch 0.
     const isLive = epoch > 0 && (status === 'alive' || status === 'suspect');
