@@ -7,8 +7,8 @@ import { hasToJson } from './instances.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Decides whether to remove the part at a path, which the output of the schema does not have. */
-type Removes = (path: string) => boolean;
+/** Decides on the part at a path, which the output of the schema does not have. `spoil` replaces it by `spoiled`. */
+type Choose = (path: string) => 'keep' | 'remove' | 'spoil';
 
 /** What the schema returns for a value, or `undefined` if it refuses the value. */
 export type Parsed = { readonly value: unknown } | undefined;
@@ -21,60 +21,66 @@ type Search = Generator<unknown, unknown, Parsed>;
  * of a large record has that many, and each costs a validation.
  */
 const triedFieldsMax = 256;
-/** Maximum number of needed paths that are remembered. The keys of a record may never repeat. */
-const neededPathsMax = 4096;
+/** No schema accepts it for a field that it lists. */
+const spoiled = Symbol('spoiled');
+const removeAll: Choose = () => 'remove';
 
-/** The filter of one schema. It compares a value with the schema's output, so it works with every library. */
-export class SchemaFilter {
-  /** The paths that the output lacks although the schema needs them, such as a field that a transform renames. */
-  readonly #needed = new Set<string>();
-  readonly #isUnneeded: Removes = (path) => !this.#needed.has(path);
+/**
+ * Filters a value by comparing it with `output`, which the schema has returned for it, so it works with every library.
+ * Returns `value` itself if there is nothing to remove.
+ */
+export function filterFields(value: unknown, output: unknown, parse: (value: unknown) => Parsed): unknown {
+  const pruned = prune(value, output, '', removeAll);
+  if (Object.is(pruned, value)) return value;
+  const search = findNeeded(value, output, pruned);
+  let step = search.next();
+  while (step.done !== true) step = search.next(tryParse(parse, step.value));
+  return step.value;
+}
 
-  /** `output` is what the schema has returned for `value`. Returns `value` itself if there is nothing to remove. */
-  apply(value: unknown, output: unknown, parse: (value: unknown) => Parsed): unknown {
-    const pruned = prune(value, output, '', this.#isUnneeded);
-    if (Object.is(pruned, value)) return value;
-    const search = this.#search(value, output, pruned);
-    let step = search.next();
-    while (step.done !== true) step = search.next(tryParse(parse, step.value));
-    return step.value;
-  }
+/** Like `filterFields`, for a schema that may be asynchronous. */
+export async function filterFieldsAsync(
+  value: unknown,
+  output: unknown,
+  parse: (value: unknown) => Promise<Parsed>,
+): Promise<unknown> {
+  const pruned = prune(value, output, '', removeAll);
+  if (Object.is(pruned, value)) return value;
+  const search = findNeeded(value, output, pruned);
+  let step = search.next();
+  while (step.done !== true) step = search.next(await parse(step.value).catch(toRefusal));
+  return step.value;
+}
 
-  /** Like `apply`, for a schema that may be asynchronous. */
-  async applyAsync(value: unknown, output: unknown, parse: (value: unknown) => Promise<Parsed>): Promise<unknown> {
-    const pruned = prune(value, output, '', this.#isUnneeded);
-    if (Object.is(pruned, value)) return value;
-    const search = this.#search(value, output, pruned);
-    let step = search.next();
-    while (step.done !== true) step = search.next(await parse(step.value).catch(toRefusal));
-    return step.value;
-  }
-
-  /** Returns `pruned` if a receiver gets the same from it. Otherwise finds out which fields the schema needs. */
-  *#search(value: unknown, output: unknown, pruned: unknown): Search {
-    if (yield* isEquivalent(pruned, value, output)) return pruned;
-    if (this.#needed.size > neededPathsMax) this.#needed.clear();
-    const [removed, needed] = [new Set<string>(), new Set<string>()];
-    const paths = new Set<string>();
-    // Adds the paths below the needed ones to `paths`, where the loop finds them.
-    const collect = (): unknown => prune(value, output, '', (path) => !needed.has(path) && paths.add(path).size > 0);
-    let result = value;
-    collect();
-    for (const path of paths) {
-      if (removed.size + needed.size === triedFieldsMax) break;
-      removed.add(path);
-      const candidate = prune(value, output, '', (one) => removed.has(one));
-      if (yield* isEquivalent(candidate, value, output)) {
-        result = candidate;
-        continue;
-      }
-      removed.delete(path);
-      needed.add(path);
-      this.#needed.add(path);
-      collect();
+/**
+ * Returns `pruned` if a receiver gets the same from it. Otherwise the schema needs a field that its output lacks, such
+ * as one that a transform renames, and each field is tried by itself.
+ */
+function* findNeeded(value: unknown, output: unknown, pruned: unknown): Search {
+  if (yield* isEquivalent(pruned, { value, output }, () => true)) return pruned;
+  const [removed, needed, paths] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  const isRemoved = (path: string): boolean => removed.has(path);
+  // Adds the paths below the needed ones to `paths`, where the loop finds them.
+  const collect = (): unknown =>
+    prune(value, output, '', (path) => {
+      paths.add(path);
+      return needed.has(path) ? 'keep' : 'remove';
+    });
+  let result = value;
+  collect();
+  for (const path of paths) {
+    if (removed.size + needed.size === triedFieldsMax) break;
+    removed.add(path);
+    const candidate = prune(value, output, '', (one) => (isRemoved(one) ? 'remove' : 'keep'));
+    if (yield* isEquivalent(candidate, { value, output }, isRemoved)) {
+      result = candidate;
+      continue;
     }
-    return result;
+    removed.delete(path);
+    needed.add(path);
+    collect();
   }
+  return result;
 }
 
 function tryParse(parse: (value: unknown) => Parsed, value: unknown): Parsed {
@@ -91,38 +97,46 @@ function toRefusal(): Parsed {
 }
 
 /** Whether the schema returns the same for `candidate` as for `value`, apart from what it generates anew each time. */
-function* isEquivalent(candidate: unknown, value: unknown, output: unknown): Generator<unknown, boolean, Parsed> {
+function* isEquivalent(
+  candidate: unknown,
+  { value, output }: { readonly value: unknown; readonly output: unknown },
+  isRemoved: (path: string) => boolean,
+): Generator<unknown, boolean, Parsed> {
   const parsed = yield candidate;
   if (parsed === undefined) return false;
   if (isSame(output, parsed.value, output)) return true;
   // A default may be an id or the time. Such a part also differs between two outputs for the same value.
   const again = yield value;
-  return again !== undefined && isSame(output, parsed.value, again.value);
+  if (again === undefined || !isSame(output, parsed.value, again.value)) return false;
+  // Such a part may still depend on a removed field, so the schema must not even check those.
+  return (yield prune(value, output, '', (path) => (isRemoved(path) ? 'spoil' : 'keep'))) !== undefined;
 }
 
-/** Copies `value` without the fields that `output` lacks and `removes` selects. Unchanged parts are not copied. */
-function prune(value: unknown, output: unknown, path: string, removes: Removes): unknown {
+/** Copies `value` without the fields that `output` lacks and `choose` removes. Unchanged parts are not copied. */
+function prune(value: unknown, output: unknown, path: string, choose: Choose): unknown {
   if (value === output || !isObject(value) || ArrayBuffer.isView(value) || isOpaque(output)) return value;
-  if (Array.isArray(value)) return pruneItems(value, output, path, removes);
-  if (value instanceof Map || value instanceof Set) return pruneCollection(value, output, path, removes);
-  if (isPlainObject(value) && !hasToJson(value)) return pruneFields(value, output, path, removes);
+  if (Array.isArray(value)) return pruneItems(value, output, path, choose);
+  if (value instanceof Map || value instanceof Set) return pruneCollection(value, output, path, choose);
+  if (isPlainObject(value) && !hasToJson(value)) return pruneFields(value, output, path, choose);
   const fields = toFields(value, output);
   // The class counts as a part of the instance, which a schema such as `instanceof` needs.
-  return isObject(fields) && removes(`${path}()`) ? prune(fields, output, `${path}()`, removes) : value;
+  return isObject(fields) && choose(`${path}()`) !== 'keep' ? prune(fields, output, `${path}()`, choose) : value;
 }
 
-function pruneFields(value: Fields, output: unknown, path: string, removes: Removes): unknown {
+function pruneFields(value: Fields, output: unknown, path: string, choose: Choose): unknown {
   const kept: Fields = isObject(output) ? output : {};
   // Stays undefined up to the first change, so that an unchanged value allocates nothing.
   let copy: Record<string, unknown> | undefined;
   for (const key in value) {
     const field = value[key];
     const isKept = Object.hasOwn(kept, key);
-    if (!isKept && removes(`${path}/${key}`)) {
+    const choice = isKept ? 'keep' : choose(`${path}/${key}`);
+    if (choice !== 'keep') {
       copy ??= copyUpTo(value, key);
+      if (choice === 'spoil') setField(copy, key, spoiled);
       continue;
     }
-    const pruned = isObject(field) ? prune(field, isKept ? kept[key] : undefined, `${path}/${key}`, removes) : field;
+    const pruned = isObject(field) ? prune(field, isKept ? kept[key] : undefined, `${path}/${key}`, choose) : field;
     if (!Object.is(pruned, field)) copy ??= copyUpTo(value, key);
     if (copy !== undefined) setField(copy, key, pruned);
   }
@@ -144,12 +158,12 @@ function setField(target: Record<string, unknown>, key: string, value: unknown):
 }
 
 /** All items have one path, so that the search does not grow with their number. */
-function pruneItems(items: readonly unknown[], output: unknown, path: string, removes: Removes): readonly unknown[] {
+function pruneItems(items: readonly unknown[], output: unknown, path: string, choose: Choose): readonly unknown[] {
   const kept: readonly unknown[] = Array.isArray(output) ? output : [];
   const itemPath = `${path}[]`;
   let copy: unknown[] | undefined;
   for (let index = 0; index < items.length; index += 1) {
-    const pruned = prune(items[index], kept[index], itemPath, removes);
+    const pruned = prune(items[index], kept[index], itemPath, choose);
     if (!Object.is(pruned, items[index])) (copy ??= [...items])[index] = pruned;
   }
   return copy ?? items;
@@ -159,11 +173,11 @@ function pruneCollection(
   value: ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>,
   output: unknown,
   path: string,
-  removes: Removes,
+  choose: Choose,
 ): unknown {
   const items = [...value.values()];
   const kept = output instanceof Map || output instanceof Set ? [...output.values()] : output;
-  const pruned = pruneItems(items, kept, path, removes);
+  const pruned = pruneItems(items, kept, path, choose);
   if (pruned === items) return value;
   return value instanceof Set ? new Set(pruned) : new Map(Array.from(value.keys(), (key, at) => [key, pruned[at]]));
 }

@@ -54,6 +54,11 @@ const cases: Record<string, [schema: StandardSchema, given: unknown, sent: unkno
     { owner: row, hash },
     { owner: ann },
   ],
+  'an optional field that a generated part depends on': [
+    z.object({ prefix: z.string().optional() }).transform(({ prefix = 'x' }) => ({ id: `${prefix}-${(lastId += 1)}` })),
+    { prefix: 'order', hash },
+    { prefix: 'order' },
+  ],
   'a transform to a string': [user.transform(({ name }) => name), row, ann],
   'a transform that reorders': [z.array(user).transform((all) => all.slice(1)), [row, row], [ann, ann]],
   'a transform that throws for a missing field': [
@@ -68,9 +73,7 @@ const cases: Record<string, [schema: StandardSchema, given: unknown, sent: unkno
 describe('the filter of a schema', () => {
   for (const [name, [schema, given, sent]] of Object.entries(cases)) {
     it(`removes unlisted fields with ${name}`, () => {
-      const filter = filterWith(schema);
-      // The second call uses what the first one has learned.
-      assert.deepEqual([filter(given), filter(given)], [sent, sent]);
+      assert.deepEqual(filterWith(schema)(given), sent);
       assert.doesNotThrow(() => decodeWith(schema)(sent));
       assert.deepEqual(row, { name: 'Ann', hash });
     });
@@ -90,14 +93,19 @@ describe('the filter of a schema', () => {
 
   it('validates once if nothing is removed, and twice if something is', () => {
     let count = 0;
-    const filter = filterWith(z.preprocess((value) => ((count += 1), value), renamed));
-    filter({ user_name: 'Ann', hash });
-    const counts = [{ user_name: 'Bo' }, { user_name: 'Bo', hash }].map((value) => {
+    const filter = filterWith(z.preprocess((value) => ((count += 1), value), user));
+    const counts = [ann, row].map((value) => {
       count = 0;
       filter(value);
       return count;
     });
     assert.deepEqual(counts, [1, 2]);
+  });
+
+  it('removes a field from one variant of a union, although another one needs it', () => {
+    const login = z.object({ kind: z.literal('login'), hash: z.string() }).transform((one) => ({ proof: one.hash }));
+    const filter = filterWith(z.union([login, user]));
+    assert.deepEqual([filter({ kind: 'login', hash }), filter(row)], [{ kind: 'login', hash }, ann]);
   });
 
   it('works with an asynchronous schema', async () => {

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../base/errors.ts';
 import { optionError } from '../../base/option-checks.ts';
-import { type Parsed, SchemaFilter } from '../../base/schema-filter.ts';
+import { filterFields, type Parsed } from '../../base/schema-filter.ts';
 import { isThenable } from '../../base/thenable.ts';
 import type { validateValue } from '../../io/codec/validate-value.ts';
 
@@ -75,12 +75,11 @@ export function decodeWith(schema: StandardSchema): (value: unknown) => unknown 
  */
 export function filterWith(schema: StandardSchema): (value: unknown) => unknown {
   const decode = decodeWith(schema);
-  const filter = new SchemaFilter();
   const parse = (candidate: unknown): Parsed => {
     const result = validateSync(schema, candidate);
     return result === undefined || result.issues ? undefined : result;
   };
-  return (value) => filter.apply(value, decode(value), parse);
+  return (value) => filterFields(value, decode(value), parse);
 }
 
 /** Returns `undefined` if the schema returns a promise. */

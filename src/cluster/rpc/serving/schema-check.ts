@@ -1,6 +1,6 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { ClusterError } from '../../../base/errors.ts';
-import { SchemaFilter } from '../../../base/schema-filter.ts';
+import { filterFieldsAsync } from '../../../base/schema-filter.ts';
 import { isThenable } from '../../../base/thenable.ts';
 import { validateValue } from '../../../io/codec/validate-value.ts';
 
@@ -16,7 +16,6 @@ type Result = StandardSchemaV1.Result<unknown>;
 /** Maximum number of issues in one error. */
 const issuesMax = 32;
 
-const filters = new WeakMap<StandardSchemaV1, SchemaFilter>();
 const finalErrors = new WeakMap<ClusterError, Promise<unknown>>();
 
 /**
@@ -34,9 +33,7 @@ export function checkValue(schema: StandardSchemaV1, value: unknown, what: strin
  * that is stored, and to which the schema is applied again later.
  */
 export async function filterValue(schema: StandardSchemaV1, value: unknown, what: string): Promise<unknown> {
-  const filter = filters.get(schema) ?? new SchemaFilter();
-  filters.set(schema, filter);
-  return filter.applyAsync(value, await checkValue(schema, value, what), async (candidate) => {
+  return filterFieldsAsync(value, await checkValue(schema, value, what), async (candidate) => {
     const result = await validateValue<Result>(schema, candidate);
     return result.issues ? undefined : result;
   });
