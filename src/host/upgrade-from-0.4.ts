@@ -6,6 +6,7 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { type LinkEvent, type LinkPeer, traitPrefix } from '../cluster/link/api.ts';
+import { epochToStartMs } from '../cluster/membership/machine/identity.ts';
 import { findConfiguredVoters } from './member-traits.ts';
 
 /**
@@ -137,7 +138,7 @@ export const voterRowDelayMsOf040 = 10_000;
 
 /** How long a member of 0.4.0 may be away, as for a restart, before the upgrade counts as finished. */
 export const plainMemberGraceMs = 300_000;
-const encryptedOnlyTrait = `${traitPrefix}encrypted-only`;
+const upgradeEndTrait = `${traitPrefix}upgraded-at:`;
 
 /**
  * Decides which peers of 0.4.0 still get a link, although they cannot encrypt it. Only a peer that has proved its key
@@ -147,38 +148,34 @@ export class PlainLinksFor040 {
   /** Returns the release with which an edge has last connected. The hub sets it. */
   findEdgeRelease: (edge: string) => string | undefined = () => undefined;
   readonly #clock: Clock;
+  /** The wall time at which the upgrade has ended or will end. A node that restarts learns it from its peers. */
+  #endMs: number;
   #plainMembers = 0;
-  /** When the last plain link to a member ended, or when this node started. */
-  #lastPlainMs: number;
-  /** Once true, it stays true until the node stops. A node that restarts learns it again from its peers. */
-  #isUpgraded = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#lastPlainMs = clock.now();
+    this.#endMs = clock.wallMs() + plainMemberGraceMs;
   }
 
-  allows({ role, account }: LinkPeer): boolean {
+  allows({ role, account, epoch }: LinkPeer): boolean {
     if (account !== undefined) return this.findEdgeRelease(account)?.startsWith('0.4.') ?? true;
-    return role === 'peer' ? !this.#hasUpgradeEnded() : this.#plainMembers > 0;
+    // A member that has run all along was only cut off, so the upgrade goes on.
+    return this.#plainMembers > 0 || (role === 'peer' && epochToStartMs(epoch) < this.#endMs);
   }
 
   listTraits(): readonly string[] {
-    return this.#hasUpgradeEnded() ? [encryptedOnlyTrait] : [];
+    const hasEnded = this.#plainMembers === 0 && this.#endMs < this.#clock.wallMs();
+    return hasEnded ? [`${upgradeEndTrait}${Math.floor(this.#endMs)}`] : [];
   }
 
   onLink({ kind, link: { peer, isEncrypted } }: LinkEvent): void {
     if (peer.role !== 'peer') return;
-    if (isEncrypted === true) {
-      this.#isUpgraded ||= kind === 'up' && this.#plainMembers === 0 && peer.capabilities.has(encryptedOnlyTrait);
-    } else {
+    if (isEncrypted !== true) {
       this.#plainMembers += kind === 'up' ? 1 : -1;
-      this.#lastPlainMs = this.#clock.now();
+      this.#endMs = this.#clock.wallMs() + plainMemberGraceMs;
+    } else if (kind === 'up') {
+      const trait = [...peer.capabilities].find((one) => one.startsWith(upgradeEndTrait));
+      if (trait !== undefined) this.#endMs = Math.min(this.#endMs, Number(trait.slice(upgradeEndTrait.length)));
     }
-  }
-
-  #hasUpgradeEnded(): boolean {
-    this.#isUpgraded ||= this.#plainMembers === 0 && this.#clock.now() - this.#lastPlainMs > plainMemberGraceMs;
-    return this.#isUpgraded;
   }
 }

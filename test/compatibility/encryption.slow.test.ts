@@ -79,22 +79,24 @@ describe(`the encryption of links with ${previousRelease.version}`, function sui
     const common = { label: drawLabel(), key, port: 0 };
     const node = await start(today, { ...common, name: 'new', seeds: [] });
     const member = await start(old, { ...common, name: 'old', seeds: [node.address] });
-    const { links } = hostOf(node).clusterParts;
+    const { links, plainLinks } = hostOf(node).clusterParts;
     const connect = async (product: Product, { address }: ClusterNode): Promise<void> =>
       (await product.connectGuest({ addresses: [address], key })).stop();
     await eventually('the members have a link', () => links.findLink('old') !== undefined);
     await connect(old, node);
     await connect(today, member);
+    // The node takes the end of the link for older than the grace period.
+    const { clock } = hostOf(node).environment;
+    const unlisten = links.listen(({ link }) => {
+      const wallMs = mock.method(clock, 'wallMs', () => Date.now() - plainMemberGraceMs - 1000);
+      for (const kind of ['up', 'down'] as const) plainLinks.onLink({ kind, link, reason: 'left' });
+      wallMs.mock.restore();
+    });
     await member.stop();
     await eventually('the link has ended', () => links.findLink('old') === undefined);
+    unlisten();
     await assert.rejects(connect(old, node), { code: 'incompatible' });
     assert.ok(isRefused());
-
-    const { clock } = hostOf(node).environment;
-    const later = clock.now() + plainMemberGraceMs + 1;
-    const now = mock.method(clock, 'now', () => later);
-    assert.equal(hostOf(node).clusterParts.plainLinks.listTraits().length, 1);
-    now.mock.restore();
     warnings.length = 0;
     await start(old, { ...common, name: 'forgotten', seeds: [node.address] });
     await eventually('the node is refused', isRefused);

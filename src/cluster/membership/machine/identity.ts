@@ -29,6 +29,11 @@ export function drawEpoch(wallMs: number, lastEpoch: number, random: Random): nu
   return base * randomRange + random.below(randomRange);
 }
 
+/** Returns the wall time at which a generation has started. */
+export function epochToStartMs(epoch: number): number {
+  return Math.floor(epoch / randomRange);
+}
+
 /** Returns true if an epoch above this one can still be encoded. */
 export function hasEpochAbove(epoch: number): boolean {
   return epoch <= Number.MAX_SAFE_INTEGER - randomRange * 2;
