@@ -13,6 +13,7 @@ import { read } from '../config/read.ts';
 import { requestDrainsOf } from '../host/node-modules.ts';
 import { hostOf } from '../host/host-of.ts';
 import { toLoginUrl } from '../node/logins/console-token-file.ts';
+import { chooseLogger } from '../io/nodejs/choose-logger.ts';
 import { NodeLogger } from '../node/telemetry/node-logger.ts';
 import { ConsoleToken } from './access/console-token.ts';
 import { checkRunning } from '../host/running-node.ts';
@@ -153,9 +154,13 @@ class ConsoleOnNode implements NodeConsole {
    * be shipped elsewhere by the program. Of several processes, which share the token, the first one prints it.
    */
   #showLogin(text: string, fields: LogFields): void {
-    const { logger } = this.#node.parts;
-    if (!(logger instanceof NodeLogger) || (process.env['SCALEBUS_PROCESS'] ?? '1') !== '1') return;
-    this.#token.whenValid(() => logger.printer?.info(text, { ...fields, requested: true }));
+    const { name, parts } = this.#node;
+    const { logger } = parts;
+    if (!(logger instanceof NodeLogger) || logger.isSilent || (process.env['SCALEBUS_PROCESS'] ?? '1') !== '1') return;
+    this.#token.whenValid(() => {
+      const printer = logger.printer ?? chooseLogger(undefined, name);
+      printer.info(text, { ...fields, requested: true });
+    });
   }
 
   /** Closes the event streams and WebSockets, which would otherwise never end. */

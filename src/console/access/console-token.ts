@@ -1,13 +1,16 @@
 import { readField } from '../../base/errors.ts';
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
 import { textToBytes } from '../../base/text.ts';
-import { waitUntil } from '../../base/time/waiting.ts';
+import { waitFor, waitUntil } from '../../base/time/waiting.ts';
 import { consolePermissions } from '../../cluster/access/api.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { NodeSecrets } from '../../io/nodejs/node-secrets.ts';
 import { Caller, type ConsoleUser } from '../../node/logins/caller.ts';
-import { chooseConsoleToken, storeConsoleToken } from '../../node/logins/console-token-file.ts';
+import { chooseConsoleToken, hasConsoleToken, storeConsoleToken } from '../../node/logins/console-token-file.ts';
 import { EarlyLogin, isLoadingAccounts, type SessionUser } from '../../node/logins/logins.ts';
+import { registry } from '../../state/registry/feature.ts';
+import { resources } from '../../state/resources/feature.ts';
+import { clusterDataOf } from '../../state/sinks/api/cluster-data.ts';
 
 /** The options of a console that decide whether it needs the token. */
 type LoginOptions = Readonly<Partial<Record<'accounts' | 'users' | 'login' | 'authenticate' | 'oidc', unknown>>>;
@@ -16,13 +19,15 @@ type LoginOptions = Readonly<Partial<Record<'accounts' | 'users' | 'login' | 'au
 const localUser: ConsoleUser = { name: 'local', mayChange: true };
 /** How long a check waits for the accounts. A script may send the token as soon as a new node listens. */
 const accountsWaitMs = 8000;
+const retryMs = 250;
 const secrets = new NodeSecrets();
 
 /**
  * The login of a console that has no other: a random token with all permissions (decision 201).
  *
  * States:
- * - `loading`: the node does not know yet whether there are accounts. A check waits.
+ * - `loading`: the node does not know yet whether there are accounts, because it has not reached its cluster or cannot
+ *   read the registry. A check waits.
  * - `valid`: no account has a console permission. The token is stored in the data directory.
  * - `ended`: final, so that deleting the last account revives no token. The file is deleted. A console whose options
  *   give it a login begins here.
@@ -97,20 +102,38 @@ export class ConsoleToken {
   }
 
   #followAccounts(): void {
-    const { startup, parts } = this.#host;
+    const { parts } = this.#host;
     const usesConsole = (account: string): boolean => {
       const permissions = parts.access.rightsOf(account);
       return consolePermissions.some((permission) => (permissions[permission] ?? []).length > 0);
     };
-    const checkLoaded = (): void => {
-      if (this.#state === 'loading' && !isLoadingAccounts(startup)) this.#enter('valid');
-    };
-    this.#unlistens.push(
-      parts.access.listen((account) => (usesConsole(account) ? this.#enter('ended') : undefined)),
-      startup.listen(checkLoaded),
-    );
+    this.#unlistens.push(parts.access.listen((account) => (usesConsole(account) ? this.#enter('ended') : undefined)));
     if ([...parts.access.accounts].some((account) => usesConsole(account))) this.#enter('ended');
-    checkLoaded();
+    void this.#awaitAccounts();
+  }
+
+  async #awaitAccounts(): Promise<void> {
+    const { startup, parts } = this.#host;
+    // A stored token was valid in the last run, so an operator can still use it while the registry is down.
+    const wasValid = hasConsoleToken(this.#data);
+    const isWaiting = (): boolean => this.#state === 'loading' && this.#unlistens.length > 0;
+    while (isWaiting()) {
+      const isLoaded = !isLoadingAccounts(startup) && (wasValid || (await this.#hasReadAccounts()));
+      if (!isLoaded) await waitFor(parts.clock, retryMs, (done) => startup.listen(done));
+      else if (isWaiting()) this.#enter('valid');
+    }
+  }
+
+  async #hasReadAccounts(): Promise<boolean> {
+    const host = this.#host;
+    if (!host.api(registry).isPresent) return !clusterDataOf(host).isExpected;
+    try {
+      await host.api(resources).catchUp();
+      return true;
+    } catch (error) {
+      host.parts.logger.debug('the console does not know yet whether there are accounts', { error });
+      return false;
+    }
   }
 
   #enter(state: 'valid' | 'ended'): void {

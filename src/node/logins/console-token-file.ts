@@ -25,6 +25,10 @@ export function chooseConsoleToken(data: string | undefined): string {
   return known ?? `sbc_${randomBytes(16).toString('hex')}`;
 }
 
+export function hasConsoleToken(data: string | undefined): boolean {
+  return data !== undefined && existsSync(join(data, fileName));
+}
+
 /** Writes the token into a data directory, or deletes it for `undefined`. Backups omit the file. */
 export function storeConsoleToken(data: string, token: string | undefined): void {
   const path = join(data, fileName);

@@ -2,7 +2,7 @@ import { isTelemetryTopic } from '../../cluster/bus/followers.ts';
 import type { Clock } from '../../base/clock.ts';
 import { isExpectedAtStop } from '../../base/expected-at-stop.ts';
 import { StackLimit } from '../../base/handler-bugs.ts';
-import type { LogFields, Logger } from '../../base/logger.ts';
+import { type LogFields, type Logger, silentLogger } from '../../base/logger.ts';
 import { fieldToString, RepeatLimitLogger } from '../../io/nodejs/repeat-limit-logger.ts';
 import type { FollowFeed } from '../../host/follow-feed.ts';
 import { findDevice, type NodeTracing } from './node-tracing.ts';
@@ -38,6 +38,11 @@ export class NodeLogger implements Logger {
   /** The built-in logger, whose level the node can change. `undefined` if the application supplied its own. */
   get printer(): RepeatLimitLogger | undefined {
     return this.#inner instanceof RepeatLimitLogger ? this.#inner : undefined;
+  }
+
+  /** True with the option `logger: false`. */
+  get isSilent(): boolean {
+    return this.#inner === silentLogger;
   }
 
   #writeProblem(level: 'error' | 'warn', text: string, fields: LogFields = {}): void {

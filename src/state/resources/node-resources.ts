@@ -34,6 +34,8 @@ export interface RunningResources {
   setPassword(change: PasswordChange): Promise<ResourceCommit>;
   readPasswordMarks(): Promise<FindPasswordMark>;
   watch(name: string, watcher: ConfigWatcher): Unlisten;
+  /** Resolves when this node has attempted every resource that the registry has now. Rejects if it cannot read them. */
+  catchUp(): Promise<void>;
   /** Starts following the registry. Resolves when every resource that listeners wait for has been attempted. */
   start(): Promise<void>;
 }
@@ -100,6 +102,10 @@ export class NodeResources implements Resources, ClusterConfig {
   /** Resolves with a lookup of each account's password fingerprint, by which API tokens detect a changed password. */
   async readPasswordMarks(): Promise<FindPasswordMark> {
     return (await this.#loaded()).readPasswordMarks();
+  }
+
+  async catchUp(): Promise<void> {
+    return (await this.#loaded()).catchUp();
   }
 
   define(name: string, kind: ResourceKind): Unlisten {

@@ -135,6 +135,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     setPassword: (change) => editor.setPassword(change),
     readPasswordMarks: () => editor.readPasswordMarks(),
     watch: (name, watcher) => watchers.add(name, watcher),
+    catchUp: () => mirror.current().then(() => runner.refresh()),
     start: () => startRunning(node, mirror, runner),
     stop: () => usage.stop(),
     close: () => usage.close(),

@@ -134,6 +134,19 @@ describe('a console without accounts', function suite() {
     assert.equal(existsSync(join(data, 'console-token')), false);
   });
 
+  it('shows and accepts no token before it has reached its cluster', async () => {
+    const own = { name: 'a', data: consoles.folder(), registry: true };
+    const voter = await consoles.startNode(own);
+    await apply(voter, administrator);
+    const { address } = voter;
+    await voter.stop();
+    const { owner, printed } = await start({ name: 'b', seeds: [address] });
+    const status = owner.status('members');
+    await consoles.startNode({ ...own, port: Number(address.split(':')[1]) });
+    assert.match(String(await status), /^(?:401|503)$/);
+    assert.doesNotMatch(printed(), /token/);
+  });
+
   it('has no token if its options give it a login, and keeps it if they exclude the accounts', async () => {
     for (const own of [{ users: { anna: key } }, { login: () => undefined }, { authenticate: () => undefined }]) {
       const { opened, owner, printed } = await start({}, own);
