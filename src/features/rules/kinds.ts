@@ -300,7 +300,7 @@ function* compileSource(
   language: RuleLanguage,
   limits: DraftLimits,
 ): Sliced<CompiledRule> {
-  const { name, source: text, keepsPlaceholders, warn } = document;
+  const { name, source: text, keepsPlaceholders, isDraft, warn } = document;
   const readFile = (file: string): string => readTextFile(document, file);
   const source = {
     file: `rule/${name}`,
@@ -308,6 +308,7 @@ function* compileSource(
     otherFields: resourceFields,
     readFile,
     keepsPlaceholders,
+    isDraft,
     warn,
     ...limits,
   };

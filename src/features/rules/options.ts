@@ -6,6 +6,7 @@
  */
 import type { Field } from '../../config/field.ts';
 import { boolean, choice, count, duration, either, fields, having, lazy, list, map, text } from '../../config/kinds.ts';
+import { orNoLimit } from '../../config/no-limit.ts';
 import { retry } from '../../config/retry-field.ts';
 import { alarmSeverities } from './api/rule-state.ts';
 import { condition, expression, required, secret, template, topic, value, wait } from './fields/rule-kinds.ts';
@@ -349,8 +350,15 @@ export const totalFields = fields(
     ),
     /** Groups the totals by this device label. Each label value becomes a key. @defaultValue one key, `all` */
     byLabel: text({ expected: 'the name of a label, such as site' }),
-    /** Values older than this are ignored. @defaultValue 2d */
-    maxAge: time('the age up to which a value counts, such as 15m'),
+    /** Values older than this are ignored. 0 and -1 mean no limit. A new or changed rule resource must have it. */
+    maxAge: orNoLimit(
+      duration({
+        bare: 'refused',
+        min: -1,
+        expected: 'the age up to which a value counts, such as 15m, or -1 for no limit',
+      }),
+      { highest: Infinity },
+    ),
     /** The interval between totals. */
     every: duration({
       defaultValue: '10s',

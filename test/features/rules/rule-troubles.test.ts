@@ -42,7 +42,7 @@ describe('a broken rule', () => {
 
   it('is reported by the change of a product whose property its total reads', async () => {
     const plant = await Plant.of({ a: {} });
-    const total = `{ kind: rule, name: all, from: '${topicOf('*')}', total: { properties: { top: { max: t } } }, alarm: { raise: value.properties.top > 80 } }`;
+    const total = `{ kind: rule, name: all, from: '${topicOf('*')}', total: { maxAge: 1h, properties: { top: { max: t } } }, alarm: { raise: value.properties.top > 80 } }`;
     await plant.apply(product('t'), total);
     const [difference] = await plant.settle(plant.resources.diff([{ file: 'f', text: product('celsius') }]));
     assert.match(String(difference?.breaks), /^rule\/all: expected a property of the product \(celsius\)/);

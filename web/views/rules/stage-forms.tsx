@@ -43,7 +43,7 @@ export function TotalForm(): VNode {
         label="Leave out values older than"
         of={total.field('maxAge')}
         suggestions={durationSuggestions}
-        hint="No limit"
+        hint="Such as 15m, or -1 for no limit"
       />
       <TextField label="A total every" of={total.field('every')} suggestions={durationSuggestions} hint="10s" />
       <Entries label="It computes" noun="result" of={total.field('properties')} newEntry={['sum', { sum: '' }]}>

@@ -305,7 +305,8 @@ async function withParsedYaml<Result>(
 }
 
 function* check(node: HostNode, served: ServedRules, sources: readonly RuleSource[]): Sliced<RuleCheck> {
-  const result = yield* compileRulesInSlices(sources, node.parts.clock, served.language);
+  const drafts = sources.map((source) => ({ ...source, isDraft: true }));
+  const result = yield* compileRulesInSlices(drafts, node.parts.clock, served.language);
   if (result.kind === 'faulty') return { faults: result.faults.slice(0, 200), rules: [] };
   const rules: RuleCheck['rules'][number][] = [];
   for (const { name, text } of result.rules) rules.push({ name, flow: yield* served.flowOf(text) });

@@ -227,7 +227,7 @@ export class PastRunner {
  * Returns how long before the start of the run the replay must begin. Totals, joins and `latest` need earlier values.
  */
 function findWarmUpMs(rule: CompiledRule): number {
-  if (rule.total !== undefined) return rule.total.maxAgeMs;
+  if (rule.total !== undefined) return rule.total.maxAgeMs < Infinity ? rule.total.maxAgeMs : dayMs;
   return findJoined(rule).length > 0 || rule.attributes.names.includes('latest') ? dayMs : 0;
 }
 

@@ -197,6 +197,14 @@ class ReplayRequest {
         `a rule that fills the past only publishes readings; this one has ${what}`,
       );
     }
+    if (this.#deps.storesReadings && rule.total?.maxAgeMs === Infinity) {
+      // Such a total includes the last value of each device, however old it is. The replay does not know the values
+      // from before its time range, so it would overwrite correct totals with wrong ones.
+      throw new ClusterError(
+        'invalid-options',
+        'a total needs a limited maxAge to fill the past, because the run cannot know older values',
+      );
+    }
     return rule;
   }
 

@@ -31,6 +31,8 @@ export interface RuleFileSettings {
    * True if `${NAME}` must stay literal text, because the rule was stored by a release in which it was not a secret.
    */
   readonly keepsPlaceholders?: boolean | undefined;
+  /** True for a new or changed rule that is about to be stored. */
+  readonly isDraft?: boolean | undefined;
   readonly warn?: ((message: string) => void) | undefined;
   /** Limits the heap of the compiled rules. Stored rules have no limit. */
   readonly heap?: HeapShare | undefined;

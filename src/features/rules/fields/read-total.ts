@@ -33,6 +33,8 @@ export function readTotal(rule: RuleMap, from: readonly string[]): TotalPlan | u
   }
   const results = entries.slice(0, resultsMax).map(([name, field]) => readResult(name, field));
   const paths = [...new Set(results.map(({ path }) => path))];
+  // No default suits both a dead device and one that reports only changes. A rule that already runs has no limit.
+  const needsMaxAge = properties.scope.fileSettings.isDraft === true;
   return {
     from,
     label: fields.get('byLabel'),
@@ -41,7 +43,9 @@ export function readTotal(rule: RuleMap, from: readonly string[]): TotalPlan | u
       needsNumber: results.some((one) => one.path === path && one.kind !== 'count'),
     })),
     results: results.map(({ name, kind, path }) => ({ name, kind, index: paths.indexOf(path) })),
-    maxAgeMs: fields.get('maxAge') ?? defaultMaxAgeMs,
+    maxAgeMs: needsMaxAge
+      ? fields.required('maxAge').read(totalFields.shape.maxAge)
+      : (fields.get('maxAge') ?? Infinity),
     everyMs: fields.get('every'),
   };
 }
@@ -59,6 +63,3 @@ function readResult(
   if (/^(?:value\.properties|latest)\./.test(path)) fields.required(kind).refuse(totalExpected, 'an expression');
   return { name, kind, path };
 }
-
-/** Long enough for a device that reports once a day, and is late. */
-const defaultMaxAgeMs = 2 * 86_400_000;

@@ -97,7 +97,7 @@ export interface TotalPlan {
     readonly kind: (typeof totalKinds)[number];
     readonly index: number;
   }[];
-  /** Maximum age of a value that still counts. */
+  /** Maximum age of a value that still counts, or `Infinity` for no limit. */
   readonly maxAgeMs: number;
   readonly everyMs: number;
 }

@@ -273,6 +273,10 @@ with:\n  row:\n    table: !file limits.csv\n    key: device\nalarm: { raise: val
       [4, 5],
     ]);
     await assert.rejects(past.ask({ text: total, devices: ['p/a'] }, fillWire), /needs all devices/);
+    await assert.rejects(
+      past.ask({ text: total.replace('maxAge: 3m', 'maxAge: -1') }, fillWire),
+      /needs a limited maxAge/,
+    );
     for (const text of [hot(1), ruleOf("http: { url: 'https://a.test' }")]) {
       await assert.rejects(past.ask({ text }, fillWire), /only publishes readings/);
     }

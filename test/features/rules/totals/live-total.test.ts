@@ -55,18 +55,14 @@ async function startMeters() {
 }
 
 describe('a total', () => {
-  it('stops counting a device that is silent for two days, without maxAge', async () => {
-    const text = `${head}total: { every: 1d, properties: { n: { count: w } } }\nselect: value.properties\nto: /out`;
-    const report = (atMs: number, id: string) => ({
-      atMs,
-      topic: topicOf(id),
-      value: { timeMs: atMs, properties: { w: 1 } },
+  for (const maxAge of ['', 'maxAge: -1, ']) {
+    it(`keeps counting a silent device ${maxAge === '' ? 'without maxAge' : 'with maxAge: -1'}`, async () => {
+      const text = `${head}total: { ${maxAge}every: 1d, properties: { n: { count: w } } }\nselect: value.properties\nto: /out`;
+      const report = { atMs: 1000, topic: topicOf('silent'), value: { timeMs: 1000, properties: { w: 1 } } };
+      const lines = await outputsOf(text, [report], { waitMs: 4 * 86_400_000 });
+      assert.deepEqual(lines, Array(4).fill('/out {"n":1}'));
     });
-    const dayMs = 86_400_000;
-    const reports = [report(1000, 'dead'), report(2000, 'daily'), report(dayMs + 2000, 'daily')];
-    const lines = await outputsOf(text, reports, { waitMs: 2 * dayMs });
-    assert.deepEqual(lines, ['/out {"n":2}', '/out {"n":2}', '/out {"n":1}']);
-  });
+  }
 
   it('uses the latest number of each device, until it expires', async () => {
     const results =
@@ -195,7 +191,7 @@ describe('a total', () => {
   it('includes only the devices of its tenant, is recorded like a report, and does not count itself @slow', async () => {
     const site = await TenantSite.start();
     const rule = `{ kind: rule, name: r, from: '/device/*/*/message/property/report', to: '/device/site/{key}/message/property/report',
-  total: { every: 1s, properties: { w: { sum: w }, n: { count: w } } } }`;
+  total: { every: 1s, maxAge: -1, properties: { w: { sum: w }, n: { count: w } } } }`;
     const pass = `{ kind: rule, name: pass, from: '/device/site/{id}/message/property/report', to: '/total/{id}' }`;
     for (const [tenant, w] of Object.entries({ acme: 1, zeta: 2 })) {
       await publish(await site.connect(`admin@${tenant}`, 'a'), 'p/a/report', JSON.stringify({ w }));

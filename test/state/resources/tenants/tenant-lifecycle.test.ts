@@ -40,7 +40,7 @@ const workDocuments = [
   '{ kind: rule, name: slow, from: /slow, steps: [{ delay: 5s }, { stream: reports }] }',
   "{ kind: receiver, name: chat, webhook: { url: 'http://chat.test/receiver' } }",
   "{ kind: rule, name: tell, from: '/device/boiler/*/message/property/report', notify: { webhook: 'http://chat.test/rule', text: 'it is old' } }",
-  "{ kind: rule, name: sum, from: '/device/boiler/{device}/message/property/report', total: { every: 1s, properties: { old: { sum: old } } }, alarm: { raise: value.properties.old > 80 } }",
+  "{ kind: rule, name: sum, from: '/device/boiler/{device}/message/property/report', total: { every: 1s, maxAge: -1, properties: { old: { sum: old } } }, alarm: { raise: value.properties.old > 80 } }",
 ];
 
 /** Answers the webhooks of a node with a failure, so that their messages stay in the queues. */
