@@ -10,6 +10,9 @@ describe('a client id', () => {
     ['boiler/b1', 'boiler/b1', 'boiler/b2'],
     ['b1', 'boiler/b1', 'boiler/b2'],
     ['ann', 'ann', 'boiler/ann'],
+    ['billing-1', 'billing', 'boiler/b1'],
+    ['tenant--acme.billing-1', 'billing@acme', 'tenant--acme.boiler/b1'],
+    ['boiler/b1:x', 'boiler/b1', 'billing'],
     ['tenant--acme.boiler/b1', 'tenant--acme.boiler/b1', 'tenant--acme.boiler/b2'],
   ] as const) {
     it(`${clientId} passes from "${other}" to ${owner}, and never back`, () => {
@@ -22,6 +25,7 @@ describe('a client id', () => {
 
   for (const [clientId, one, other] of [
     ['serial-7', 'boiler/b1', 'boiler/b2'],
+    ['serial-7', 'boiler/b1', ''],
     ['b1', 'boiler/b1', 'meter/b1'],
     ['billing', 'boiler/billing', 'backend'],
     ['anna', 'ann', 'eve'],
