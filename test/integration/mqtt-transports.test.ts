@@ -99,6 +99,13 @@ describe('the listeners of an MQTT broker', function listeners() {
     });
   }
 
+  it('keep a certificate from the session of another without logins', async () => {
+    const { url } = await real.start({ listen: 'mqtts://127.0.0.1:0', tls: { ...identity('node-a'), ca } });
+    const as = (name: string) => real.connect(url, { ca, ...identity(name), clientId: 'meter', username: 'boss' });
+    await as('node-b');
+    assert.equal(await codeOf(as('node-a')), 0x85);
+  });
+
   it('refuse a certificate as soon as the CRL of its authority revokes it', async () => {
     const { url } = await real.start({
       listen: 'mqtts://127.0.0.1:0',

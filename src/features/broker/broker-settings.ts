@@ -6,6 +6,7 @@ import { ClusterError } from '../../base/errors.ts';
 import { optionError, withoutUndefined } from '../../base/option-checks.ts';
 import type { Resolved } from '../../config/field.ts';
 import { read } from '../../config/read.ts';
+import { clientCertificates } from '../../io/tls/tls-options.ts';
 import { isExposed, listenerToUrl, type ResolvedListener, resolveListener } from './listener-options.ts';
 import type { ResolvedLogin } from './logins/login-options.ts';
 import { mqttBrokerFields, type MqttBrokerOptions, type mqttListenerFields } from './options.ts';
@@ -25,8 +26,8 @@ export interface ListenerAccess extends Pick<Options, 'authMethods' | 'aclFile' 
    */
   readonly ignoresNames: boolean;
   /**
-   * True if the listener needs no login, and neither `allowAnonymous` nor `insecure` is set. It must not be reachable
-   * from other machines.
+   * True if the options give the listener no login, and neither `allowAnonymous` nor `insecure` is set. Other machines
+   * may then reach it only with a certificate.
    */
   readonly isLocalOnly: boolean;
 }
@@ -54,10 +55,14 @@ export function resolveBrokerSettings(given: MqttBrokerOptions): BrokerSettings 
 
 function resolveListeners(options: Options): BrokerSettings['listeners'] {
   const { listen = ['127.0.0.1:1883'], tls } = options;
-  const listeners = listen.map((entry) => {
+  const configured = listen.map((entry) => {
     const listenerOptions = typeof entry === 'string' ? { url: entry } : entry;
     return { ...resolveListener(listenerOptions, tls), access: resolveAccess(listenerOptions, options) };
   });
+  // Beside a login, the clients of an open listener are anonymous, and their stored sessions belong to that user.
+  const listeners = configured.some(({ access }) => hasLogins(access))
+    ? configured
+    : configured.map(withCertificateLogin);
   // If only some listeners verify users, a client of the others must not be able to claim one of those names.
   const isMixed = listeners.some(({ access }) => hasLogins(access));
   const [first, ...others] = listeners.map((listener) =>
@@ -74,6 +79,14 @@ function resolveListeners(options: Options): BrokerSettings['listeners'] {
 }
 
 const anonymous = { kind: 'anonymous' } as const;
+const certificate = { kind: 'certificate' } as const;
+
+/** Takes the user from a required certificate. Otherwise any certificate of the CA could take over every session. */
+function withCertificateLogin(listener: BrokerListener): BrokerListener {
+  const { access, tls } = listener;
+  const isNeeded = access.isLocalOnly && clientCertificates(tls) === 'required';
+  return isNeeded ? { ...listener, access: { ...access, logins: [certificate] } } : listener;
+}
 
 /**
  * A listener uses either its own logins or those of the broker, never a mix. The same applies to its ACL file and
