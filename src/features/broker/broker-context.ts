@@ -59,6 +59,8 @@ export interface BrokerContext {
     onOpened: OnOpened,
   ) => (() => void) | undefined;
   readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
+  /** Whether a shared subscription has members of other verified users, and none of this one. */
+  readonly isForeignSubscription: (text: string, user: string) => boolean;
   /** Invalidates cached routing decisions after the read permissions of a client have changed. */
   readonly invalidateRoutingCache: () => void;
   /** The retained messages for a new subscription, in pages. With `mayWait`, the read begins with a batch. */

@@ -47,7 +47,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
   // send a packet.
   const cluster: BrokerCluster = new BrokerCluster(deps, {
     chooseMember: (sharedFilter, message, excludedClientId) =>
-      sharedRoutes.chooseOther(sharedFilter, message, excludedClientId),
+      sharedRoutes.choose(sharedFilter, message, [excludedClientId]),
     runJob: (job, isLate) => messageRoutes.runJob(job, isLate),
     onNotice: (notice) => sessions.onNotice(notice),
     connectionsOf: (slot) => sessions.connectionsOf(slot),
@@ -99,7 +99,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
         ? messageRoutes.publish(message)
         : resends.mapOutcome(message, messageRoutes.publish(message)),
     passToOtherMember: (sharedFilter, message, triedClientIds) =>
-      void sharedRoutes.passOn(sharedFilter, message, triedClientIds),
+      void sharedRoutes.route(sharedFilter, message, triedClientIds),
   });
   const sharedRoutes = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
   const messageRoutes = new MessageRoutes({
@@ -147,7 +147,7 @@ function createEvents(
     hasGroups: () => parts().cluster.routes.hasGroups,
     publishShared: (message) => {
       const { cluster, shared } = parts();
-      for (const group of cluster.routes.findGroups(message.topic)) void shared.route(group, message);
+      for (const { text } of cluster.routes.findGroups(message.topic)) void shared.route(text, message, []);
     },
   });
   const events = new ClientEvents(bus, log, (isOnline, hasTenant, createFields) => {

@@ -332,6 +332,7 @@ export class Broker implements PacketOwner {
       generateClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
       openSession: (client, request, onOpened) => this.#openSession(client, request, onOpened),
       leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),
+      isForeignSubscription: (text, user) => cluster.routes.findGroup(text)?.isForeignTo(user) === true,
       invalidateRoutingCache: () => this.forgetReaders(),
       readRetained: (filter, mayWait) => retained.read(filter, 'subscriber', mayWait),
       onClient: (kind, client) => this.#onClient(kind, client),

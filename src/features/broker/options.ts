@@ -248,6 +248,7 @@ export const mqttBrokerFields = fields({
   /**
    * Login methods, tried in order. The first one that recognizes the client accepts or refuses it. Without any, the
    * broker accepts only loopback addresses, unless `insecure` is true.
+   * @defaultValue `certificate` where `tls.ca` requires one, unless any listener has a login or `insecure` is true
    */
   logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
   /**
@@ -267,9 +268,9 @@ export const mqttBrokerFields = fields({
    */
   clientIds: namesByUser,
   /**
-   * The groups of shared subscriptions that are reserved for each user, written like `clientIds`. Users with the same
-   * group divide its messages. Use the same value on every node.
-   * @defaultValue each user has its own groups
+   * The groups of shared subscriptions that are reserved for each user, written like `clientIds`. A user can always
+   * join a group that is listed for it, also beside other users.
+   * @defaultValue a shared subscription belongs to the user of its members
    */
   sharedGroups: namesByUser,
   /**
@@ -284,7 +285,7 @@ export const mqttBrokerFields = fields({
     'an object of functions',
     (value) => isRecord(value) && Object.values(value).every((method) => typeof method === 'function'),
   ),
-  /** Allows a broker without logins on addresses that other machines can reach. @defaultValue false */
+  /** Allows a broker without logins on addresses that other machines can reach. A certificate then names no user. @defaultValue false */
   insecure: boolean(),
   /**
    * Maximum number of open connections per listener. At the limit, a new connection replaces an unauthenticated one or

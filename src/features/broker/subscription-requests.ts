@@ -54,7 +54,17 @@ export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscripti
   return Math.max(subscriptionsMax, 1000);
 }
 
-function findRefusalReason(code: number): string {
+/** The reason code of a refused filter, or `foreign` for a shared subscription that belongs to another user. */
+type Refusal = number | 'foreign';
+
+function toSubackCode(refusal: Refusal): number {
+  return refusal === 'foreign' ? codes.notAuthorized : refusal;
+}
+
+function findRefusalReason(code: Refusal): string {
+  if (code === 'foreign') {
+    return 'this shared subscription belongs to another user; to share it, list its group for both users in sharedGroups';
+  }
   if (code === codes.quota) {
     return 'it is at subscriptionsMax or the quota filtersMax, or the heap of the node is short';
   }
@@ -154,10 +164,9 @@ export class SubscriptionRequests {
       if (subscription === 'protocol-error') {
         return client.violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
-      // The filter is refused, and the number is the reason code for the SUBACK.
-      if (typeof subscription === 'number') {
+      if (typeof subscription !== 'object') {
         context.reports.add('filtersRefused', session.clientId, findRefusalReason(subscription), requested.filter);
-        granted.push(subscription);
+        granted.push(toSubackCode(subscription));
         // The client repeats a shared subscription for which it has lost the permission. Remove the old subscription,
         // or the client would still be chosen for messages that the other members of the group should get.
         const isMember = session.subscriptions.get(requested.filter)?.group !== undefined;
@@ -259,7 +268,7 @@ export class SubscriptionRequests {
   }
 
   /**
-   * Validates and authorizes a filter. Returns its subscription, or the reason code of a refusal. `id` is the
+   * Validates and authorizes a filter. Returns its subscription, or why it is refused. `id` is the
    * Subscription Identifier, and `uncounted` is the number of earlier filters in this chunk that the quota does not
    * include yet.
    */
@@ -267,7 +276,7 @@ export class SubscriptionRequests {
     requested: SubscribeFilter,
     id: number | undefined,
     uncounted: number,
-  ): Subscription | number | 'protocol-error' {
+  ): Subscription | Refusal | 'protocol-error' {
     const { session, context, principal, mayRead } = this.#deps;
     const parsed = parseFilter(requested.filter);
     if (parsed === undefined) return codes.filterInvalid;
@@ -276,9 +285,10 @@ export class SubscriptionRequests {
     if (!context.gate.mayJoin(this.#deps.user, group) || !principal.allows('mqtt-subscribe', { filter, group })) {
       return codes.notAuthorized;
     }
+    // A member stays one, also beside members of other users, so that their stored sessions keep working.
     const isSubscribed = session.subscriptions.has(requested.filter);
-    if (!isSubscribed && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
-    if (!isSubscribed && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;
+    const refusal = isSubscribed ? undefined : this.#findNewRefusal(requested.filter, group, uncounted);
+    if (refusal !== undefined) return refusal;
     // The client can be another MQTT broker that connects as a bridge. It must not get its own messages back, which
     // would loop, and it needs the retain flag to pass messages on as retained.
     const { qos, noLocal, retainAsPublished } =
@@ -287,6 +297,17 @@ export class SubscriptionRequests {
         : requested;
     const granted = lesserQos(qos, context.limits.qosMax);
     return { text: requested.filter, filter, group, qos: granted, noLocal, retainAsPublished, id, mayRead };
+  }
+
+  /** Returns why the session may not add a subscription, if there is a reason. */
+  #findNewRefusal(text: string, group: string | undefined, uncounted: number): Refusal | undefined {
+    const { session, context, holding, user } = this.#deps;
+    const { gate, limits } = context;
+    // Otherwise any reader could take messages from the workers of another user.
+    const needsOwnership = group !== undefined && gate.verifiesUsers && !gate.listsGroup(user, group);
+    if (needsOwnership && context.isForeignSubscription(text, user ?? '')) return 'foreign';
+    const isFull = session.subscriptions.size >= limits.subscriptionsMax;
+    return isFull || holding.findRefusal('filters', uncounted + 1) !== undefined ? codes.quota : undefined;
   }
 
   /**

@@ -119,14 +119,14 @@ export class ClientGate {
     this.#log = new LimitedLog(logger, clock);
   }
 
-  /** Whether a user may join the group of a shared subscription. */
+  /** Whether `sharedGroups` lets a user join the group of a shared subscription. */
   mayJoin(user: string | undefined, group: string | undefined): boolean {
     // The empty group stands for a subscription with the prefix `$queue/`.
     return group === undefined || this.#groups.allows(user, group === '' ? '$queue' : group);
   }
 
-  /** Whether `sharedGroups` names a group for a user. It then divides the messages with the other users in that group. */
-  isCommonGroup(user: string | undefined, group: string): boolean {
+  /** Whether `sharedGroups` names a group for a user, which may then join the members of other users. */
+  listsGroup(user: string | undefined, group: string): boolean {
     return this.#groups.lists(user, group === '' ? '$queue' : group);
   }
 

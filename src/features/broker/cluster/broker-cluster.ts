@@ -24,7 +24,6 @@ import {
 } from '../machine/slot/commands.ts';
 import type { JobRecord } from '../machine/slot/records.ts';
 import type { SlotHost } from '../machine/slot/slot-host.ts';
-import { toPartName } from '../machine/shared-group.ts';
 import { SlotRoutes } from '../machine/slot/slot-routes.ts';
 import { bytesToMessage, messageToBytes } from '../machine/slot/stored-message.ts';
 import type { Placement } from '../../../state/placement/api.ts';
@@ -68,7 +67,6 @@ export interface BrokerClusterDeps {
   /** The node's health warnings. */
   readonly health: NodeHealth;
   readonly otherNodes: OtherNodes;
-  readonly gate: Pick<SlotHost, 'isCommonGroup'>;
 }
 
 /** A notice, which is a message from a slot to a broker, about one connection of that broker. */
@@ -344,14 +342,10 @@ export class BrokerCluster {
       findPresentMs: (node) => this.missingNodes.findPresentMs(node),
       isLost: (node) => this.missingNodes.isLost(node),
       mayMissAllReplicas: (awayCount) => this.missingNodes.mayMissReplicas(awayCount),
-      findGroups: (topic) => this.routes.findGroups(topic).map(toPartName),
-      hasMember: (shared, excludedClientId) =>
-        this.routes.findGroup(shared, excludedClientId)?.hasOtherThan(excludedClientId) === true,
+      findGroups: (topic) => this.routes.findGroups(topic).map(({ text }) => text),
+      hasMember: (shared, excludedClientId) => this.routes.findGroup(shared)?.hasOtherThan(excludedClientId) === true,
       hasConnectedMember: (shared, excludedClientId) =>
-        this.routes
-          .findGroup(shared, excludedClientId)
-          ?.connected.some(({ clientId }) => clientId !== excludedClientId) === true,
-      isCommonGroup: (user, group) => this.#deps.gate.isCommonGroup(user, group),
+        this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== excludedClientId) === true,
       chooseMember: this.#handlers.chooseMember,
       onDropped: (why, clientId, topic) => reports.drop(why, clientId, topic),
       onRetainRefused: ({ publisher, topic }) =>

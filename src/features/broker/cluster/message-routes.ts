@@ -3,7 +3,7 @@ import { expectedAtStop } from '../../../base/expected-at-stop.ts';
 import type { LimitedLog } from '../../../base/limited-log.ts';
 import type { Message } from '../../../io/mqtt/machine/message.ts';
 import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
-import { isSamePart, type SharedGroup } from '../machine/shared-group.ts';
+import type { SharedGroup } from '../machine/shared-group.ts';
 import type { JobRecord, Serial } from '../machine/slot/records.ts';
 import { serialToText } from '../machine/slot/slot-journal.ts';
 import { withUserProperty } from '../machine/slot/stored-message.ts';
@@ -154,7 +154,7 @@ export class MessageRoutes {
     for (const group of groups) {
       outcome = joinOutcomes(
         outcome,
-        job === undefined ? shared.route(group, message) : shared.routeJob(group, message, job),
+        job === undefined ? shared.route(group.text, message, none) : shared.routeJob(group, message, job),
       );
     }
     return outcome;
@@ -176,9 +176,9 @@ export class MessageRoutes {
   ): Promise<number> {
     const { cluster, shared } = this.#deps;
     let outcome: Outcome = await stored;
-    for (const group of cluster.routes.findGroups(message.topic)) {
-      if (alreadyRouted.some((routed) => isSamePart(routed, group))) continue;
-      outcome = joinOutcomes(outcome, shared.route(group, message));
+    for (const { text } of cluster.routes.findGroups(message.topic)) {
+      if (alreadyRouted.some((group) => group.text === text)) continue;
+      outcome = joinOutcomes(outcome, shared.route(text, message, none));
     }
     return outcome;
   }

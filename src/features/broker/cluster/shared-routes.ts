@@ -51,9 +51,8 @@ export class SharedRoutes {
     };
   }
 
-  /** Chooses another member of the same user for a message that a client leaves behind. */
-  chooseOther(shared: string, { topic }: Message, clientId: string): SharedMember | undefined {
-    return this.#deps.cluster.routes.findGroup(shared, clientId)?.choose(topic, this.#view, [clientId]);
+  choose(shared: string, { topic }: Message, except: readonly string[]): SharedMember | undefined {
+    return this.#deps.cluster.routes.findGroup(shared)?.choose(topic, this.#view, except);
   }
 
   /**
@@ -61,27 +60,15 @@ export class SharedRoutes {
    * the choice of the member is deterministic, so that a repeated job reaches the same one.
    */
   routeJob(group: SharedGroup, message: Message, job: Serial): Outcome {
-    if (message.qos === 0) return this.route(group, message);
+    if (message.qos === 0) return this.route(group.text, message, []);
     const member = group.chooseDeterministic(message.topic, serialToText(job), this.#view);
-    if (member === undefined) return codes.noSubscribers;
-    // The parts of a subscription each get the message, so their commands must differ; see `give`.
-    const serial = group.owner === undefined ? job : { source: `${job.source} ${group.owner}`, number: job.number };
-    return this.give(member.clientId, group.text, message, serial);
+    return member === undefined ? codes.noSubscribers : this.give(member.clientId, group.text, message, job);
   }
 
-  /** Sends a new message to one member. */
-  route(group: SharedGroup, message: Message): Outcome {
-    return this.#send(group.choose(message.topic, this.#view, none), group.text, message, none);
-  }
-
-  /** Passes a message on to a member of the same user, whose client id is not in `tried`. */
-  passOn(shared: string, message: Message, tried: readonly string[]): Outcome {
-    const group = this.#deps.cluster.routes.findGroup(shared, tried.at(-1) ?? '');
-    return this.#send(group?.choose(message.topic, this.#view, tried), shared, message, tried);
-  }
-
-  #send(member: SharedMember | undefined, shared: string, message: Message, tried: readonly string[]): Outcome {
+  /** Sends a message to a member whose client id is not in `tried`. */
+  route(shared: string, message: Message, tried: readonly string[]): Outcome {
     const { cluster, sessions, reports } = this.#deps;
+    const member = this.choose(shared, message, tried);
     if (member === undefined) {
       reports.add('droppedNotConnected', tried.at(-1) ?? '', 'no member of its shared subscription is left', shared);
       return codes.noSubscribers;
@@ -109,7 +96,7 @@ export class SharedRoutes {
     const sent = new Promise<boolean>((resolve) => cluster.notices.send(node, notice, resolve));
     return this.#track(
       member,
-      sent.then((hasArrived) => (hasArrived ? codes.success : this.passOn(shared, message, notice.tried))),
+      sent.then((hasArrived) => (hasArrived ? codes.success : this.route(shared, message, notice.tried))),
     );
   }
 
@@ -133,5 +120,3 @@ export class SharedRoutes {
     return code;
   }
 }
-
-const none: readonly never[] = [];

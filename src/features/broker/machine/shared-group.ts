@@ -24,40 +24,16 @@ export interface MemberView {
  * The members of one MQTT shared subscription in the whole cluster (MQTT 5, 4.8.2), as this node knows them. Each
  * message goes to one member, which the publisher's node chooses here according to the option `sharedStrategy`. A
  * disconnected member is chosen only if no member is connected.
- *
- * Members of different users do not compete, or any reader could take the messages of another user's workers. Such a
- * subscription is divided into one _part_ for each user, and each part gets every message.
  */
 export class SharedGroup {
   /** `$share/{group}/{filter}`. */
   readonly text: string;
-  /** In a part, the user of its members. */
-  readonly owner: string | undefined;
   readonly #members = new Set<SharedMember>();
   #connected: readonly SharedMember[] | undefined;
-  #parts: readonly SharedGroup[] | undefined;
   #nextIndex = 0;
 
-  constructor(text: string, owner?: string) {
+  constructor(text: string) {
     this.text = text;
-    this.owner = owner;
-  }
-
-  /** The parts. A member without an owner belongs to all users, so the subscription is then its own only part. */
-  get parts(): readonly SharedGroup[] {
-    return (this.#parts ??= this.#divide());
-  }
-
-  #divide(): readonly SharedGroup[] {
-    const byOwner = Map.groupBy(this.#members, ({ owner }) => owner);
-    if (byOwner.has(undefined)) return [this];
-    return Array.from(byOwner, ([owner, members]) => {
-      const part = new SharedGroup(this.text, owner);
-      for (const member of members) part.add(member);
-      // Without this, frequent changes of the members would favour the first one.
-      part.#nextIndex = this.#nextIndex += 1;
-      return part;
-    });
   }
 
   get size(): number {
@@ -76,16 +52,20 @@ export class SharedGroup {
     return false;
   }
 
+  /** Whether the subscription belongs to others: some members have a verified user, and none has this one. */
+  isForeignTo(user: string): boolean {
+    const users = (): IteratorObject<string | undefined> => this.#members.values().map((member) => member.user);
+    return !users().some((one) => one === user) && users().some((one) => one !== undefined);
+  }
+
   add(member: SharedMember): void {
     this.#members.add(member);
     this.#connected = undefined;
-    this.#parts = undefined;
   }
 
   delete(member: SharedMember): void {
     this.#members.delete(member);
     this.#connected = undefined;
-    this.#parts = undefined;
   }
 
   /** Chooses a member whose client id is not in `except`. */
@@ -126,16 +106,6 @@ export class SharedGroup {
     this.#nextIndex = best + 1;
     return members[best];
   }
-}
-
-/** Names a shared subscription, or the part of it that belongs to `owner`. No filter contains NUL. */
-export function toPartName({ text, owner }: Pick<SharedGroup, 'text' | 'owner'>): string {
-  return owner === undefined ? text : `${text}\0${owner}`;
-}
-
-/** Whether two parts, which were looked up at different times, stand for some of the same members. */
-export function isSamePart(one: SharedGroup, other: SharedGroup): boolean {
-  return one.text === other.text && (one.owner ?? other.owner) === (other.owner ?? one.owner);
 }
 
 /** The QoS, retain flag and identifiers with which a member receives a message. */

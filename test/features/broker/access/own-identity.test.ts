@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import type { ISubscribePacket } from 'mqtt-packet';
 import { SimBrokers } from '../../../testing/scenarios/broker/sim-brokers.ts';
 import type { SimMqttClient } from '../../../testing/scenarios/broker/sim-mqtt-client.ts';
 import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.ts';
@@ -6,6 +8,8 @@ import { connect, nodes, numbers, publish } from '../cluster-fixture.ts';
 
 const authenticate = () => ({ kind: 'admitted' }) as const;
 const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };
+const jobs = { topic: '$share/jobs/a', qos: 1 } as const;
+const subscribeToJobs: ISubscribePacket = { cmd: 'subscribe', messageId: 9, subscriptions: [jobs] };
 const receivedBy = (...clients: SimMqttClient[]): string[] => clients.flatMap(({ payloads }) => payloads).toSorted();
 
 describe('a login of the broker, without any option', function suite() {
@@ -28,45 +32,52 @@ describe('a login of the broker, without any option', function suite() {
     });
   }
 
-  it('loses no message of its group to another login, on any node', async () => {
+  it('gets any client id from a device that the id does not name', async () => {
+    const fixture = await new BrokerFixture({ authenticate }).start();
+    const device = { ...stored, username: 'boiler/b1' };
+    await leave(await fixture.connect('billing-1', device));
+    assert.deepEqual((await fixture.greet('billing-1', { ...stored, username: 'billing' })).take(), ['connack 0x0']);
+    assert.deepEqual((await fixture.greet('billing-1', device)).take(), ['connack 0x85']);
+  });
+
+  it('loses no message of its shared subscription to another login, on any node', async () => {
     const brokers = new SimBrokers(1, nodes);
     brokers.openLogins = () => [authenticate];
     await brokers.startAll();
     const join = (node: string, clientId: string, username: string, clean: boolean): Promise<SimMqttClient> =>
-      connect(brokers, node, { clientId, username, clean, filters: ['$share/jobs/a'] });
+      connect(brokers, node, { clientId, username, clean, filters: [jobs.topic] });
     const [one, two] = [await join('a', 'w1', 'worker', true), await join('b', 'w2', 'worker', false)];
     const eve = await join('c', 'e', 'eve', false);
     for (const [at, node] of nodes.entries()) await publish(brokers, node, 'a', [`${2 * at}`, `${2 * at + 1}`]);
     await brokers.cluster.pass(500);
-    assert.deepEqual([receivedBy(one, two), receivedBy(eve), one.payloads.length], [numbers(6), numbers(6), 3]);
-
-    // The queue of a member that is away stays with its user, although a member of another user is connected.
-    for (const worker of [one, two]) worker.drop();
-    await brokers.cluster.pass(1000);
-    await publish(brokers, 'c', 'a', ['6', '7']);
-    await brokers.cluster.pass(3000);
-    const three = await join('c', 'w3', 'worker', true);
-    await brokers.cluster.pass(3000);
-    assert.deepEqual([receivedBy(three), receivedBy(eve)], [['6', '7'], numbers(8)]);
+    assert.deepEqual([receivedBy(one, two), receivedBy(eve), one.payloads.length], [numbers(6), [], 3]);
   });
 
-  it('gets the messages of its group that arrived while its node was down, although another login had them @slow', async () => {
-    const brokers = new SimBrokers(1, nodes, { sessionCopies: 1 }, { data: '/data' });
-    brokers.openLogins = () => [authenticate];
-    await brokers.startAll();
-    await brokers.cluster.pass(6000);
-    const join = (clientId: string, username: string): Promise<SimMqttClient> =>
-      connect(brokers, 'a', { clientId, username, filters: ['$share/jobs/a'] });
-    const members: SimMqttClient[] = [];
-    for (const id of numbers(8)) members.push(await join(id, `user ${id}`));
-    assert.deepEqual(new Set(numbers(8).map((id) => brokers.placeOf(id).owner === 'a')), new Set([true, false]));
-    for (const member of members) member.drop();
-    await brokers.cluster.pass(500);
-    brokers.cluster.failPower(...nodes);
-    await brokers.start(['a']);
-    await publish(brokers, 'a', 'a', ['job']);
-    await brokers.startAll();
-    await brokers.cluster.pass(12_000);
-    for (const member of members) assert.deepEqual((await connect(brokers, 'b', member)).payloads, ['job']);
+  it('is refused the shared subscription of another login until its last member has left', async () => {
+    const fixture = await new BrokerFixture({ authenticate }).start();
+    await leave(await subscribed(fixture, 'w', jobs, { ...stored, username: 'worker' }));
+    const eve = await fixture.connect('e', { username: 'eve' });
+    assert.deepEqual(await eve.say(subscribeToJobs), ['suback 135']);
+    assert.match(String(fixture.warnings.at(-1)?.['reason']), /sharedGroups/);
+    await fixture.connect('w', { username: 'worker' });
+    assert.deepEqual(await eve.say(subscribeToJobs), ['suback 1']);
+  });
+
+  it('keeps dividing the messages with the other logins that already are members', async () => {
+    const fixture = await new BrokerFixture({ authenticate }).start();
+    // As in 0.4.0, which let everybody join.
+    const listsGroup = mock.method(fixture.gate, 'listsGroup', () => true);
+    for (const username of ['one', 'two'])
+      await leave(await subscribed(fixture, username, jobs, { ...stored, username }));
+    listsGroup.mock.restore();
+    const [one, two] = [
+      await fixture.connect('one', { ...stored, username: 'one' }),
+      await fixture.connect('two', { ...stored, username: 'two' }),
+    ];
+    for (const member of [one, two]) assert.deepEqual(await member.say(subscribeToJobs), ['suback 1']);
+    const sender = await fixture.connect('sender', { username: 'sender' });
+    for (const text of ['1', '2']) await sender.say(message('a', text, 0));
+    assert.deepEqual([one.take().length, two.take().length], [1, 1]);
+    assert.deepEqual(await sender.say(subscribeToJobs), ['suback 135']);
   });
 });

@@ -35,7 +35,6 @@ export function createSlot(
     isLost: () => false,
     mayMissAllReplicas: () => true,
     findGroups: () => [],
-    isCommonGroup: () => false,
     hasMember: () => false,
     hasConnectedMember: () => false,
     chooseMember: () => undefined,

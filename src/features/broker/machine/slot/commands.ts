@@ -112,8 +112,8 @@ export interface SharedMember {
   readonly node: string | undefined;
   readonly connectedAt: number;
   readonly isStored: boolean;
-  /** The verified user, which has the group to itself. `undefined` if users share the group, or are not verified. */
-  readonly owner: string | undefined;
+  /** The verified user. `undefined` at a broker without logins, and in the route of a node of 0.4.0. */
+  readonly user: string | undefined;
   readonly subscription: PlainSubscription;
 }
 

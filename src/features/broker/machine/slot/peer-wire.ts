@@ -38,25 +38,25 @@ import { qosLayout } from './stored-message.ts';
 
 const ofConnection = { clientId: text, connection: text };
 const carried = { message: bytes, job: optional(serialLayout) };
-const wireMember = fields<Omit<SharedMember, 'owner'>>({
+const wireMember = fields<Omit<SharedMember, 'user'>>({
   ...ofConnection,
   node: optional(text),
   connectedAt: uint,
   isStored: flag,
   subscription: subscriptionLayout,
 });
-/** The owner of a member is written after its group and a slash, which no group contains. */
+/** The user of a member is written after its group and a slash, which no group contains. */
 const member: Layout<SharedMember> = {
   write: (writer, value) => {
-    const { owner, subscription } = value;
-    const group = owner === undefined ? subscription.group : `${subscription.group}/${owner}`;
+    const { user, subscription } = value;
+    const group = user === undefined ? subscription.group : `${subscription.group}/${user}`;
     wireMember.write(writer, { ...value, subscription: { ...subscription, group } });
   },
   read: (reader) => {
     const value = wireMember.read(reader);
     const [group, ...rest] = value.subscription.group?.split('/') ?? [];
-    const owner = rest.length === 0 ? undefined : rest.join('/');
-    return { ...value, owner, subscription: { ...value.subscription, group } };
+    const user = rest.length === 0 ? undefined : rest.join('/');
+    return { ...value, user, subscription: { ...value.subscription, group } };
   },
 };
 const wireRoute = fields<Omit<SlotRoute, 'hashes'>>({

@@ -168,7 +168,7 @@ export interface BufferedRecord {
   readonly place: number;
   /** The client id, if it is a message for one client. */
   readonly recipient: string | undefined;
-  /** The shared subscriptions that have already received the message, by `toPartName`. */
+  /** The shared subscriptions that have already received the message. */
   readonly groups: readonly string[];
 }
 

@@ -8,7 +8,7 @@ import type { Message } from '../../../../io/mqtt/machine/message.ts';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.ts';
 import type { StoredMessage } from '../delivery.ts';
 import type { Session, Subscription } from '../session.ts';
-import { memberTerms, toPartName } from '../shared-group.ts';
+import { memberTerms } from '../shared-group.ts';
 import { findTerms } from './find-terms.ts';
 import { encode } from './layout.ts';
 import { type GapRecord, type BufferedRecord, keyPrefixes, recordLayouts } from './records.ts';
@@ -296,7 +296,7 @@ export class SlotGaps {
     { message, stored }: BufferedMessage,
     { session, missed, alreadyServed: served, queuedIds: queued }: ReturnedSession,
   ): void {
-    const { queues, subscriptions, all } = this.#clients;
+    const { queues } = this.#clients;
     const matches = ({ filter, noLocal }: Subscription): boolean =>
       matchesFilter(filter, message.topic) && !(noLocal && session.clientId === message.publisher);
     const matching = missed.filter(matches);
@@ -308,12 +308,9 @@ export class SlotGaps {
     for (const member of matching) {
       const record = gap.kept.get(stored.id);
       if (member.group === undefined || record === undefined || record.groups.includes(member.text)) continue;
-      const owner = subscriptions.findOwner(all.get(session.clientId)?.record, member);
-      const part = toPartName({ text: member.text, owner });
-      if (record.groups.includes(part)) continue;
       const id = `${stored.id} ${member.text}`;
       if (!queued.has(id)) queues.deliver(session, message, { id, bytes: stored.bytes }, memberTerms(member, message));
-      const changed = { ...record, groups: [...record.groups, part] };
+      const changed = { ...record, groups: [...record.groups, member.text] };
       gap.kept.set(stored.id, changed);
       this.#journal.write(bufferedKey(gap, stored.id), encode(recordLayouts.kept, changed));
     }

@@ -122,8 +122,6 @@ export interface SlotHost {
   /** Whether the shared subscription with the full filter `shared` has a member other than the given client id. */
   hasMember(shared: string, excludedClientId: string): boolean;
   hasConnectedMember(shared: string, excludedClientId: string): boolean;
-  /** Whether the option `sharedGroups` lets a user divide the messages of a group with other users. */
-  isCommonGroup(user: string | undefined, group: string): boolean;
   chooseMember(shared: string, message: Message, excludedClientId: string): SharedMember | undefined;
   /** Reports a dropped message. `clientId` is empty for a message that was buffered for missing sessions. */
   onDropped(why: DropReason, clientId: string, topic?: string): void;

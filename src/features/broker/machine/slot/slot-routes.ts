@@ -1,4 +1,3 @@
-import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
 import { FilterTree } from '../../../../io/mqtt/machine/filter-tree.ts';
 import { SharedGroup } from '../shared-group.ts';
 import type { SlotRoute } from './commands.ts';
@@ -25,8 +24,6 @@ export class SlotRoutes {
   /** The shared subscriptions, by their full filter including `$share/name/`. */
   readonly #groups = new Map<string, SharedGroup>();
   readonly #groupTree = new FilterTree<SharedGroup>();
-  /** The owners of current and recent members, by client id. The messages of one that has left stay with its user. */
-  readonly #owners = new BoundedMap<string, string>(ownersMax);
   /** Caches the results of `findSlots`. */
   readonly #slotsOfTopic = new Map<string, readonly number[]>();
   /** `#uncertain` as an array, or `undefined` if that must be rebuilt. */
@@ -78,8 +75,6 @@ export class SlotRoutes {
       this.#groups.set(text, group);
       this.#groupTree.add(filter, group);
       group.add(member);
-      if (member.owner === undefined) this.#owners.delete(member.clientId);
-      else this.#owners.set(member.clientId, member.owner);
     }
   }
 
@@ -89,15 +84,13 @@ export class SlotRoutes {
     return this.#slotsOfTopic.get(topic) ?? this.#matchSlots(topic);
   }
 
-  /** The shared subscriptions for a topic, divided by user. Each of them gets its messages. */
+  /** The shared subscriptions for a topic. */
   findGroups(topic: string): readonly SharedGroup[] {
-    return this.#groups.size === 0 ? none : collect(this.#groupTree, topic).flatMap(({ parts }) => parts);
+    return this.#groups.size === 0 ? none : collect(this.#groupTree, topic);
   }
 
-  /** The part of a shared subscription that a client belongs to, or has recently left. */
-  findGroup(text: string, clientId: string): SharedGroup | undefined {
-    const [group, user] = [this.#groups.get(text), this.#owners.get(clientId)];
-    return user === undefined ? group : group?.parts.find(({ owner = user }) => owner === user);
+  findGroup(text: string): SharedGroup | undefined {
+    return this.#groups.get(text);
   }
 
   #matchSlots(topic: string): readonly number[] {
@@ -134,5 +127,3 @@ function collect<T extends object | number>(tree: FilterTree<T>, topic: string):
 
 const none: readonly never[] = [];
 const cachedTopicsMax = 10_000;
-/** Beyond this, the oldest owner is forgotten, and a message that its member leaves behind goes to any member. */
-const ownersMax = 100_000;

@@ -3,7 +3,7 @@ import type { SharedMember, SlotRoute } from './commands.ts';
 import { cover } from './covering-filters.ts';
 import { FilterHashList } from './filter-hashes.ts';
 import { encode } from './layout.ts';
-import { type ClientRecord, keyPrefixes, type PlainSubscription, recordLayouts } from './records.ts';
+import { keyPrefixes, type PlainSubscription, recordLayouts } from './records.ts';
 import type { StoredSubscriber } from './slot-host.ts';
 import type { SlotJournal } from './slot-journal.ts';
 import type { SlotClient } from './slot-queues.ts';
@@ -57,7 +57,7 @@ export class SlotSubscriptions {
       stamp: this.#journal.nextStamp(),
       filters: this.#matchesAll ? ['#'] : this.#filters,
       hashes: this.#matchesAll ? undefined : this.#hashes.value,
-      members: Array.from(this.members, ([subscription, client]) => this.#toMember(client, subscription)),
+      members: Array.from(this.members, ([subscription, client]) => toMember(client, subscription)),
     });
   }
 
@@ -177,19 +177,6 @@ export class SlotSubscriptions {
     this.#stopMatching(subscription);
   }
 
-  /** Returns the user that has the group of a client's shared subscription to itself, if any. */
-  findOwner(clientRecord: ClientRecord | undefined, { group = '' }: PlainSubscription): string | undefined {
-    const account = clientRecord?.account;
-    return this.#journal.host.isCommonGroup(account, group) ? undefined : account;
-  }
-
-  #toMember({ clientId, record }: SlotClient, subscription: PlainSubscription): SharedMember {
-    const { connection, state, isStored } = record;
-    const node = state === 'connected' ? connection.node : undefined;
-    const owner = this.findOwner(record, subscription);
-    return { clientId, connection: connection.id, node, connectedAt: connection.at, isStored, owner, subscription };
-  }
-
   #addToRoute(filter: string): void {
     const [filters, hashes] = [this.#filters, this.#hashes.value];
     this.#filters = cover(filters, filter);
@@ -217,6 +204,12 @@ function isSame(one: PlainSubscription, other: PlainSubscription | undefined): b
     one.noLocal === other.noLocal &&
     one.retainAsPublished === other.retainAsPublished
   );
+}
+
+function toMember({ clientId, record }: SlotClient, subscription: PlainSubscription): SharedMember {
+  const { connection, state, isStored, account: user } = record;
+  const node = state === 'connected' ? connection.node : undefined;
+  return { clientId, connection: connection.id, node, connectedAt: connection.at, isStored, user, subscription };
 }
 
 function subscriptionKey(clientId: string, text: string): string {
