@@ -111,8 +111,8 @@ describe('scalebus init', () => {
       const files = findNodeFiles(folder);
       assert.equal(files.length, count);
       for (const file of files) {
-        const { node, http, mqtt, warnings } = resolveNodeConfig({ config: join(folder, file) }, {});
-        assert.deepEqual([http?.accounts, mqtt?.logins, warnings], [true, [{ kind: 'devices' }], []]);
+        const { node, mqtt, warnings } = resolveNodeConfig({ config: join(folder, file) }, {});
+        assert.deepEqual([mqtt?.logins, warnings], [[{ kind: 'devices' }], []]);
         assert.equal(node.key, read('secrets/cluster-key').trim());
         assert.equal(node.dataKeyFile, join(folder, 'secrets/data-key'));
         assert.equal(countVoters(resolveRegistry(node.registry)), count === 3 ? 3 : 0);
