@@ -27,7 +27,7 @@ export const wrapperCodes: ReadonlySet<string> = new Set(['remote', 'handler-fai
 export const remoteStackName = 'RemoteError';
 
 /** The causes that are known to be unexpected, whatever the code and message of their error. */
-const knownCauses = new WeakMap<Error, Unexpected>();
+const knownCauses = new WeakMap<object, Unexpected>();
 
 /** Records that the schema of an input has thrown. The code of that error is `invalid-value`, which is no wrapper. */
 export function noteSchemaBug(thrown: unknown): void {
@@ -37,7 +37,7 @@ export function noteSchemaBug(thrown: unknown): void {
 
 export function findUnexpected(error: ClusterError): Unexpected | undefined {
   const { code, cause } = error;
-  const known = isError(cause) ? knownCauses.get(cause) : undefined;
+  const known = typeof cause === 'object' && cause !== null ? knownCauses.get(cause) : undefined;
   if (known !== undefined || cause === undefined || !wrapperCodes.has(code)) return known;
   const isWrapper =
     readField(cause, 'name') !== remoteStackName && errorText(error).endsWith(withoutCode(errorText(cause)));
@@ -73,11 +73,12 @@ export function toExpectation(error: ClusterError): Expectation {
  * Returns the `cause` for a received error, and remembers by it whether the error is unexpected. `fields` is the error as
  * it was sent. Other RSocket servers send no `Expectation`, so an error is unexpected unless something says otherwise.
  */
-export function toReceivedCause(code: string, message: string, fields: unknown, sent?: Error): Error | undefined {
+export function toReceivedCause(code: string, message: string, fields: unknown, sent?: Error): object | undefined {
   const isDeliberate = !mayBeWrapper(code, readField(fields, 'details')) || readField(fields, 'deliberate') === true;
   const logId = readField(fields, 'logId');
   if (isDeliberate && logId === undefined) return sent;
-  const cause = sent ?? Object.assign(new Error(message), { stack: `Error: ${message}` });
+  // Nothing is sent if the handler has thrown no `Error`, and a local caller then gets none either.
+  const cause = sent ?? { message };
   knownCauses.set(cause, { logId: typeof logId === 'string' && /^[\da-f]{8}$/.test(logId) ? logId : undefined });
   return cause;
 }
