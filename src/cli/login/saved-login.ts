@@ -2,7 +2,10 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path';
 import type { Variables } from '../../config/field.ts';
 import { readVariable } from '../../config/settings.ts';
+import { isLoopbackHost } from '../../base/address.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
+import { isOtherProject, type Project } from '../../base/project.ts';
+import { findProject } from '../../io/nodejs/find-project.ts';
 
 /**
  * The URL of a *console*, the web server of a node, and the API token for it. With a login, commands go through that
@@ -13,6 +16,12 @@ export interface Login {
   readonly url: string;
   /** Undefined if the user has given only the URL. */
   readonly token: string | undefined;
+}
+
+interface SavedLogin extends Login {
+  readonly token: string;
+  /** Set for a console on this machine. Commands in another project then use their own cluster. */
+  readonly project: Project;
 }
 
 /** Default URL of a console. */
@@ -33,12 +42,17 @@ export function findLogin(env: Variables, node: string | undefined, key: string 
   if (key !== undefined) return undefined;
   // A certificate, like the key, is a credential for the cluster port.
   const targetsClusterPort = node !== undefined || readVariable(env, 'SCALEBUS_TLS_CERT') !== undefined;
-  if (token === undefined) return targetsClusterPort ? undefined : readLogin(env);
+  if (token === undefined) return targetsClusterPort ? undefined : readLoginOfProject(env);
   if (node === undefined) return { url: defaultConsoleUrl, token };
   throw new ClusterError(
     'invalid-options',
     'with SCALEBUS_TOKEN, give the URL of a console as --node or SCALEBUS_NODE',
   );
+}
+
+function readLoginOfProject(env: Variables): Login | undefined {
+  const saved = readLogin(env);
+  return saved === undefined || isOtherProject(saved.project, findProject()) ? undefined : saved;
 }
 
 /**
@@ -53,12 +67,13 @@ export function toConsoleUrl(text: string): string {
 }
 
 /** Reads the login that `scalebus login` has saved, if any. */
-export function readLogin(env: Variables): (Login & { readonly token: string }) | undefined {
+export function readLogin(env: Variables): SavedLogin | undefined {
   const path = findPath(env);
   if (path === undefined || !existsSync(path)) return undefined;
   const saved = parseLogin(readFileSync(path, 'utf8'));
   const [url, token] = [readField(saved, 'url'), readField(saved, 'token')];
-  if (typeof url === 'string' && typeof token === 'string') return { url, token };
+  const project = [readField(saved, 'project')].flat().filter((id) => typeof id === 'number');
+  if (typeof url === 'string' && typeof token === 'string') return { url, token, project };
   throw new ClusterError('invalid-options', `${path} is corrupt: delete it, and use scalebus login`);
 }
 
@@ -74,7 +89,8 @@ export function saveLogin(path: string, login: Login): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   // Delete first, because an existing file would retain its mode.
   rmSync(path, { force: true });
-  writeFileSync(path, `${JSON.stringify(login)}\n`, { mode: 0o600, flag: 'wx' });
+  const project = isLoopbackHost(new URL(login.url).hostname.replaceAll(/[[\]]/g, '')) ? findProject() : [];
+  writeFileSync(path, `${JSON.stringify({ ...login, project })}\n`, { mode: 0o600, flag: 'wx' });
 }
 
 function findPath(env: Variables): string | undefined {

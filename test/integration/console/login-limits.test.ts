@@ -131,7 +131,7 @@ describe('the limits of tokens and of commands with a login', function suite() {
     const env = { XDG_CONFIG_HOME: consoles.folder() };
     const saved = { url: 'https://console.invalid/', token: 'sbt_1' };
     saveLogin(join(env.XDG_CONFIG_HOME, 'scalebus/login.json'), saved);
-    assert.deepEqual(findLogin(env, undefined, undefined), saved);
+    assert.partialDeepStrictEqual(findLogin(env, undefined, undefined), saved);
     const tls = { SCALEBUS_TLS_CA: 'ca.pem', SCALEBUS_TLS_CERT: 'a.pem', SCALEBUS_TLS_KEY: 'a.key' };
     assert.equal(findLogin({ ...env, ...tls }, undefined, undefined), undefined);
   });
