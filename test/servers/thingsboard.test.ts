@@ -58,7 +58,8 @@ describe('the clients of ThingsBoard', function clients() {
   it('finish a firmware update that overlaps with a desired value, and then receive the value', async () => {
     await beginUpdate();
     await shell.type(`scalebus device want lamp/l1 '{"level":80}'`);
-    await shell.shows(`curl --silent 127.0.0.1:${httpPort}/metrics`, /wanted-written".*\} [1-9]/);
+    const login = '-H "authorization: Bearer $(cat data/console-token)"';
+    await shell.shows(`curl --silent ${login} 127.0.0.1:${httpPort}/metrics`, /wanted-written".*\} [1-9]/);
     await finishUpdate();
     await shell.prints('written {"level":80}');
   });

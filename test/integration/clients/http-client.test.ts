@@ -105,7 +105,8 @@ describe('scalebus/client', function suite() {
     await eventually('the service is there', () => node.rpc.instances('shop').length > 0);
     assert.equal(await client.call('shop', 'get', 2), 'xx');
     await assert.rejects(client.call('shop', 'get', 'rum'), soldOut.is);
-    await assert.rejects(client.call('shop', 'get', 1_100_000), /larger/);
+    await assert.rejects(node.rpc.invoke('shop', 'get', 1_100_000), /larger/);
+    await assert.rejects(client.call('shop', 'get', 1_100_000), /log id/);
     const call = node.rpc.invoke('shop', 'get', 'never', { signal: stop.signal });
     await eventually('the handler waits', () => isWaiting);
     stop.abort();
