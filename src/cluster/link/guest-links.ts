@@ -190,7 +190,7 @@ function toError(
   if (why === 'wrong-key') {
     const refusal =
       account === undefined
-        ? 'this guest: it has another cluster key, or needs one'
+        ? 'this guest: it has another cluster key, or needs one; set SCALEBUS_KEY, or use scalebus login'
         : `the account ${account}: check that its cluster has this account, with the same key`;
     return new ClusterError('unauthorized', `the node at ${address} refuses ${refusal}`);
   }

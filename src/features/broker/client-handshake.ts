@@ -392,7 +392,8 @@ export class ClientHandshake implements PacketHandlers {
       this.#leaveLoginQueue(typeof opened !== 'number');
       if (connection.closed) return false;
       if (typeof opened === 'number') {
-        this.#refuse(connect, opened, 'its session cannot be opened');
+        const isTaken = opened === codes.clientIdInvalid;
+        this.#refuse(connect, opened, isTaken ? 'its client id belongs to another user' : 'its session cannot be opened');
         return false;
       }
       this.#client = client;
