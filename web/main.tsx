@@ -79,8 +79,8 @@ function LinkLogin(): VNode {
         <h1>Log in with the link</h1>
         <p>This console has no accounts yet. Open the link that its node printed when it started, or paste it here.</p>
         <p class="muted">
-          A node with a data directory also keeps the token there, in the file <code>console-token</code>. A program reads
-          the link as <code>loginUrl</code> of its console.
+          A node with a data directory also keeps the token there, in the file <code>console-token</code>. A program
+          reads the link as <code>loginUrl</code> of its console.
         </p>
         <label class="field">
           Link or token

@@ -130,7 +130,8 @@ export class DataKeys {
 /** The refusal to store the secret that `what` names, because these nodes could not decrypt it. */
 export function toMissingKeyError(what: string, nodes: readonly string[]): ClusterError {
   const cause = `storing ${what} needs a data key, which is missing on node ${nodes.join(', ')}`;
-  const remedy = 'generate one with openssl rand -base64 32, keep a copy, and restart all nodes with it as dataKey (SCALEBUS_DATA_KEY)';
+  const remedy =
+    'generate one with openssl rand -base64 32, keep a copy, and restart all nodes with it as dataKey (SCALEBUS_DATA_KEY)';
   return new ClusterError('incompatible', `${cause}: ${remedy}`);
 }
 

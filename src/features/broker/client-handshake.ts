@@ -393,7 +393,11 @@ export class ClientHandshake implements PacketHandlers {
       if (connection.closed) return false;
       if (typeof opened === 'number') {
         const isTaken = opened === codes.clientIdInvalid;
-        this.#refuse(connect, opened, isTaken ? 'its client id belongs to another user' : 'its session cannot be opened');
+        this.#refuse(
+          connect,
+          opened,
+          isTaken ? 'its client id belongs to another user' : 'its session cannot be opened',
+        );
         return false;
       }
       this.#client = client;
