@@ -392,12 +392,7 @@ export class ClientHandshake implements PacketHandlers {
       this.#leaveLoginQueue(typeof opened !== 'number');
       if (connection.closed) return false;
       if (typeof opened === 'number') {
-        const isTaken = opened === codes.clientIdInvalid;
-        this.#refuse(
-          connect,
-          opened,
-          isTaken ? 'its client id belongs to another user' : 'its session cannot be opened',
-        );
+        this.#refuse(connect, opened, describeSessionRefusal(opened));
         return false;
       }
       this.#client = client;
@@ -570,3 +565,7 @@ const refusalCodes = {
   unavailable: codes.unavailable,
   banned: codes.banned,
 } as const;
+
+function describeSessionRefusal(code: number): string {
+  return code === codes.clientIdInvalid ? 'its client id belongs to another user' : 'its session cannot be opened';
+}
