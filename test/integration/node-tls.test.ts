@@ -148,7 +148,7 @@ describe('nodes with certificates, over TCP', () => {
     }
   });
 
-  it('encrypt the calls on a link, which the cluster key alone does not', async () => {
+  it('encrypt the calls on a link, as the cluster key alone does', async () => {
     const key = 'the key of this cluster';
     const seen: boolean[][] = [];
     for (const more of [{}, { tls: tlsOf('node-a') }]) {
@@ -170,7 +170,7 @@ describe('nodes with certificates, over TCP', () => {
       seen.push(['a private text', key].map((text) => Buffer.concat(passed).includes(text)));
     }
     assert.deepEqual(seen, [
-      [true, false],
+      [false, false],
       [false, false],
     ]);
   });
