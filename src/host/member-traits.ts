@@ -31,7 +31,13 @@ export function listPeersWithVoters(links: Links): readonly string[] {
 /**
  * Returns the other live members that have a data directory, or that have no link yet and so may have one.
  */
-export function findStoringMembers({ membership, links }: { readonly membership: Membership; readonly links: Links }): string[] {
+export function findStoringMembers({
+  membership,
+  links,
+}: {
+  readonly membership: Membership;
+  readonly links: Links;
+}): string[] {
   return membership.members().flatMap(({ name, epoch, status }) => {
     // `epoch` identifies one start of a node. With a fixed member list, a member that has not been seen has epoch 0.
     const isLive = epoch > 0 && (status === 'alive' || status === 'suspect');
