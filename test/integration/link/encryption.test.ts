@@ -153,8 +153,9 @@ describe('links with only a key', () => {
 
     it('deliver nothing that was changed', async () => {
       const { requests, outcome } = await sendThrough((read, from, index) => {
-        if (from === 'dialer' && index > proofIndex + 1)
+        if (from === 'dialer' && index > proofIndex + 1) {
           read.writeUInt8(read.readUInt8(read.length - 1) ^ 1, read.length - 1);
+        }
         return read;
       });
       assert.deepEqual([requests, outcome], [[], 'unavailable']);

@@ -67,8 +67,9 @@ describe('a login of the broker, without any option', function suite() {
     const fixture = await new BrokerFixture({ authenticate }).start();
     // As in 0.4.0, which let everybody join.
     const listsGroup = mock.method(fixture.gate, 'listsGroup', () => true);
-    for (const username of ['one', 'two'])
+    for (const username of ['one', 'two']) {
       await leave(await subscribed(fixture, username, jobs, { ...stored, username }));
+    }
     listsGroup.mock.restore();
     const [one, two] = [
       await fixture.connect('one', { ...stored, username: 'one' }),
