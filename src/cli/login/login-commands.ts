@@ -13,7 +13,7 @@ import {
 import { anyText, flag, json } from '../../host/operations/inputs.ts';
 import type { FeatureEntry } from '../../host/operations/operation.ts';
 import { checkEncrypted, ConsoleClient, openClient } from './console-client.ts';
-import { loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from './saved-login.ts';
+import { isLocal, loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from './saved-login.ts';
 
 /** A token that was just created. `missingRights` lists requested permissions that its account does not have. */
 type NewToken = TokenInfo & { readonly token: string; readonly missingRights?: readonly string[] };
@@ -105,7 +105,7 @@ export const loginCommands: readonly FeatureEntry[] = [
 ];
 
 async function logIn(
-  { terminal, print }: CommandRuntime,
+  { terminal, print, hint }: CommandRuntime,
   url: string,
   user: string,
   lifetimeMs: number,
@@ -122,6 +122,7 @@ async function logIn(
   );
   saveLogin(path, { url, token });
   print({ url, ...info }, `logged in at ${url} as ${user}, until ${timeToText(info.expiresMs)}`);
+  if (isLocal(url)) hint(`this applies in the current project; elsewhere, set SCALEBUS_NODE=${url}`);
 }
 
 /**

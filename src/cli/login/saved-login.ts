@@ -89,8 +89,13 @@ export function saveLogin(path: string, login: Login): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   // Delete first, because an existing file would retain its mode.
   rmSync(path, { force: true });
-  const project = isLoopbackHost(new URL(login.url).hostname.replaceAll(/[[\]]/g, '')) ? findProject() : [];
+  const project = isLocal(login.url) ? findProject() : [];
   writeFileSync(path, `${JSON.stringify({ ...login, project })}\n`, { mode: 0o600, flag: 'wx' });
+}
+
+/** Whether a console is on this machine. */
+export function isLocal(url: string): boolean {
+  return isLoopbackHost(new URL(url).hostname.replaceAll(/[[\]]/g, ''));
 }
 
 function findPath(env: Variables): string | undefined {
