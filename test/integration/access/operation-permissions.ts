@@ -190,7 +190,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   resources:
     'auditHere check get history quotasHere report restoreTenant resumeTenant searchTenants suspendTenant takeUsage tenantAudit tenantInfo tenantQuotas tenantUsage tenants testHere usageHere',
   objects: 'call info types',
-  jobs: 'add cancel cancelAll info jobs pause removeAll resume retry retryAll runs start startMany',
+  jobs: 'add cancel cancelAll jobs pause removeAll resume retry retryAll runs start startMany',
   devices: 'listeners result',
   'device-secrets': 'rotateProduct',
   edges: 'list',
