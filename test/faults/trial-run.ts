@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '../../src/base/errors.ts';
 import { pickRandom, type Random, SeededRandom } from '../../src/base/random.ts';
 import type { NodeOptions } from '../../src/index.ts';
+import { dataKey } from '../fixtures/data-key.ts';
 import { compileProgram, createModuleFolder } from '../integration/built-package.ts';
 import { edgeName } from './edge-workload.ts';
 import { createMachines, type Machine } from './machines.ts';
@@ -215,7 +216,7 @@ class TrialRun {
 /** No option asks for safety: the data directories and the voters must be enough. */
 function optionsOf({ name, host, data }: Machine, members: readonly Machine[]): NodeOptions {
   const addresses = members.map(({ address }) => address);
-  const own = { name, host, data, insecure: true };
+  const own = { name, host, data, key: 'the key of the cluster', dataKey };
   if (name === edgeName) return { ...own, label: name, seeds: [], edge: { hub: addresses, key: edgeKey } };
   return {
     ...own,
