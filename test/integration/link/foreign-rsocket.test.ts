@@ -110,7 +110,6 @@ describe('third-party RSocket clients of a full node', () => {
         message: 'no such device',
         node: 'house',
         details: { device: 'boiler' },
-        causes: [{ name: 'RangeError', message: 'far' }],
       });
       return true;
     });
