@@ -165,7 +165,7 @@ export class ResourceEditor {
 
   async apply(sources: readonly ResourceSource[], options: EditOptions = {}): Promise<ResourceCommit> {
     const edit = await this.#prepare(sources, options.dryRun !== true);
-    const requireUnchanged = await compareBefore(sources, this.#deps.mirror, (resource) => this.show(resource));
+    const requireUnchanged = await compareBefore(sources, this.#deps.mirror, (resource) => this.#show(resource));
     return this.#commit((log) => {
       requireUnchanged(log.resources);
       return edit(log);
@@ -186,9 +186,9 @@ export class ResourceEditor {
     const differences: ResourceDifference[] = [];
     for (const { id, action } of compare(log.resources, next)) {
       await pause();
-      const before = await this.show(log.resources.get(id));
+      const before = await this.#show(log.resources.get(id));
       await pause();
-      differences.push({ id, action, before, after: await this.show(next.get(id)) });
+      differences.push({ id, action, before, after: await this.#show(next.get(id)) });
     }
     return withBroken(this.#deps, (await findLosses(this.#deps, { log, next, changes: differences })).changes, next);
   }
@@ -226,7 +226,7 @@ export class ResourceEditor {
     for (const resource of Array.from(resources.values()).filter(({ id }) => matchesFilter(id, filter))) {
       await pause();
       const { id, revision, nodes } = resource;
-      infos.push({ id, revision, nodes, text: await this.show(resource) });
+      infos.push({ id, revision, nodes, text: await this.#show(resource) });
     }
     return infos;
   }
@@ -328,7 +328,7 @@ export class ResourceEditor {
   }
 
   /** Returns the YAML of a resource with its secrets hidden. */
-  show(resource: StoredResource | undefined): Promise<string> {
+  #show(resource: StoredResource | undefined): Promise<string> {
     if (resource === undefined) return Promise.resolve('');
     const { clock, findFields } = this.#deps;
     const hide = (): Promise<string> =>
@@ -351,7 +351,7 @@ export class ResourceEditor {
       const resource = log.resources.get(id);
       if (resource === undefined) return undefined;
       secretOrigins.push(resource);
-      return { stored: sourceOf(resource), shown: await this.show(resource) };
+      return { stored: sourceOf(resource), shown: await this.#show(resource) };
     };
     const readContext = this.#createReadContext();
     const sources: ResourceSource[] = [];
