@@ -234,7 +234,7 @@ export type {
 export { createGateway, type NodeGateway, type NodeGatewayOptions } from './features/devices/api/gateway.ts';
 export type { ProductModel } from './features/devices/api/product.ts';
 export type { RotatedSecret } from './features/devices/api/rotations.ts';
-export type { GatewayStats } from './features/devices/gateway/gateway-counters.ts';
+export type { GatewayStats } from './features/devices/session/gateway-counters.ts';
 export type { DeviceListenerOptions } from './features/devices/listeners/options.ts';
 export type { DeviceListener } from './features/devices/listeners/running-listener.ts';
 export { startListener } from './features/devices/listeners/start-listener.ts';

@@ -6,7 +6,7 @@ import type { Payer } from '../../../src/cluster/access/machine/quotas.ts';
 import { Usage } from '../../../src/cluster/access/usage.ts';
 import { LinkAccounts } from '../../../src/cluster/rpc/serving/link-accounts.ts';
 import type { DeviceClient, Sessions } from '../../../src/features/devices/api/device.ts';
-import { ClientCharges } from '../../../src/features/devices/gateway/client-charges.ts';
+import { ClientCharges } from '../../../src/features/devices/session/client-charges.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
 const limitBytes = 1e8;

@@ -9,7 +9,7 @@ import type { Unlisten } from '../../../base/listeners.ts';
 import { forkNext } from '../../../base/random.ts';
 import type { DeviceGateway } from '../gateway/device-gateway.ts';
 import type { CheckLogin } from '../gateway/inbox-deps.ts';
-import { createGatewayCounters, type GatewayStats } from '../gateway/gateway-counters.ts';
+import { createGatewayCounters, type GatewayStats } from '../session/gateway-counters.ts';
 import type { NetworkComponent, Sessions } from './device.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.ts';
@@ -181,7 +181,7 @@ export async function openGateway(
     import('../gateway/device-gateway.ts'),
     import('../gateway/json-protocol.ts'),
     import('../session/session-table.ts'),
-    import('../gateway/request-handlers.ts'),
+    import('../session/request-handlers.ts'),
   ]);
   const { component: componentOrFactory, protocol = new JsonProtocol(), ...gatewayOptions } = options;
   const { parts, bus } = node;

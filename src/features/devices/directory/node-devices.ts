@@ -20,7 +20,7 @@ import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../a
 import type { HostNode } from '../../../host/host-node.ts';
 import { hostOf } from '../../../host/host-of.ts';
 import { replicationFactorOf } from '../../../host/replication-factor.ts';
-import { createSecretCheck } from '../gateway/secret-filter.ts';
+import { createSecretCheck } from '../session/secret-filter.ts';
 import type { VerifiedSecret } from '../machine/secret-notes.ts';
 import { checkSettings } from '../models/check-settings.ts';
 import { rotateDevice, rotateProduct } from '../provisioning/rotations.ts';

@@ -26,30 +26,30 @@ import type { Products } from '../api/node-products.ts';
 import type { DeviceLogEntry, PortReply } from '../api.ts';
 import type { Startable } from '../../../base/lifecycle.ts';
 import { majorityMs } from '../../../base/time/cautious-time.ts';
-import { type CommandRequest, DeviceCommands } from './device-commands.ts';
+import { type CommandRequest, DeviceCommands } from '../session/device-commands.ts';
 import { DeviceServers } from './device-servers.ts';
 import type { GatewayHost, Relay } from '../directory/gateway-host.ts';
 import { nameToRef } from '../directory/device-name.ts';
 import { DeviceInbox } from './device-inbox.ts';
 import type { CheckLogin, InboxDeps } from './inbox-deps.ts';
-import type { QueryDirectory } from './directory-requests.ts';
-import { DevicePublisher, type PublisherDeps } from './device-publisher.ts';
+import type { QueryDirectory } from '../session/directory-requests.ts';
+import { DevicePublisher, type PublisherDeps } from '../session/device-publisher.ts';
 import {
   createGatewayCounters,
   type GatewayCounters,
   type GatewayStats,
   type RefusedMessage,
-} from './gateway-counters.ts';
+} from '../session/gateway-counters.ts';
 import { GuardedProtocol } from './guarded-protocol.ts';
-import { OnlineDevices } from './online-devices.ts';
+import { OnlineDevices } from '../session/online-devices.ts';
 import { read } from '../../../config/read.ts';
 import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.ts';
 import { Revocations } from '../../../cluster/access/revocations.ts';
 import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machine/quotas.ts';
 import { Usage } from '../../../cluster/access/usage.ts';
-import type { ServiceRequestHandler } from './service-request-handler.ts';
+import type { ServiceRequestHandler } from '../session/service-request-handler.ts';
 import { findTimeField } from '../models/device-time.ts';
-import { ClientCharges } from './client-charges.ts';
+import { ClientCharges } from '../session/client-charges.ts';
 
 /** Maximum wait of a stopping node for the replies to earlier commands. It covers the default timeout of a command. */
 const repliesMsMax = 10_000;

@@ -30,17 +30,17 @@ import type {
   TransportMessage,
 } from '../api/device.ts';
 import type { ChildCheck, DeviceVerdict } from '../api.ts';
-import type { PublishedMessage } from './device-publisher.ts';
-import { orderKeyOf, type ReportingDevice } from './online-devices.ts';
-import { handleDirectoryRequest } from './directory-requests.ts';
+import type { PublishedMessage } from '../session/device-publisher.ts';
+import { orderKeyOf, type ReportingDevice } from '../session/online-devices.ts';
+import { handleDirectoryRequest } from '../session/directory-requests.ts';
 import type { InboxDeps } from './inbox-deps.ts';
 import { withPauses } from './reading-lists.ts';
 import { RetainedDevices } from './retained-devices.ts';
-import { ClientPermissions, findUserDevice } from './client-permissions.ts';
+import { ClientPermissions, findUserDevice } from '../session/client-permissions.ts';
 import type { VisitResult } from '../directory/device-visits.ts';
-import { type TakeoverClaim, ClientClaims, isTakenBy } from './client-claims.ts';
-import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './secret-filter.ts';
-import { WaitingMessages } from './waiting-messages.ts';
+import { type TakeoverClaim, ClientClaims, isTakenBy } from '../session/client-claims.ts';
+import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from '../session/secret-filter.ts';
+import { WaitingMessages } from '../session/waiting-messages.ts';
 
 type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' | 'unreadable' }>;
 

@@ -2,7 +2,7 @@ import type { PortCommand } from '../api.ts';
 import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession } from '../api/device.ts';
 import type { LastRoute } from '../directory/holders.ts';
 import type { DeviceInbox } from './device-inbox.ts';
-import { orderKeyOf } from './online-devices.ts';
+import { orderKeyOf } from '../session/online-devices.ts';
 
 /** The inbox of a server's client, which knows its permissions and the product for which it last sent a message. */
 type Server = Pick<DeviceInbox, 'allows' | 'takeovers'>;

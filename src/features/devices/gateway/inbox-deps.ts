@@ -1,10 +1,10 @@
 import type { Revocations } from '../../../cluster/access/revocations.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.ts';
-import type { ClientCharges } from './client-charges.ts';
-import type { DeviceCommands } from './device-commands.ts';
-import type { DevicePublisher } from './device-publisher.ts';
-import type { DirectoryRequestDeps } from './directory-requests.ts';
+import type { ClientCharges } from '../session/client-charges.ts';
+import type { DeviceCommands } from '../session/device-commands.ts';
+import type { DevicePublisher } from '../session/device-publisher.ts';
+import type { DirectoryRequestDeps } from '../session/directory-requests.ts';
 import type { GuardedProtocol } from './guarded-protocol.ts';
 
 /**

@@ -2,8 +2,8 @@ import type { DecodedItem, DeviceClient, DeviceOrigin, DeviceRef, DeviceSession,
 import { refToName } from '../directory/device-name.ts';
 import type { GatewayHost } from '../directory/gateway-host.ts';
 import { goodValues } from '../directory/good-values.ts';
-import { type DevicePublisher, findReportTimeMs } from './device-publisher.ts';
-import type { OnlineDevices } from './online-devices.ts';
+import { type DevicePublisher, findReportTimeMs } from '../session/device-publisher.ts';
+import type { OnlineDevices } from '../session/online-devices.ts';
 import { RetainedStates } from './retained-states.ts';
 
 export interface RetainedDeps {

@@ -5,7 +5,7 @@
  */
 import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 import type { DecodedItem, DeviceOrigin, DeviceRef } from '../api/device.ts';
-import { orderKeyOf } from './online-devices.ts';
+import { orderKeyOf } from '../session/online-devices.ts';
 
 /** The items of a retained message that still apply. Its events and replies are stale. */
 export type RetainedItem = Extract<DecodedItem, { kind: 'report' | 'online' | 'offline' }>;

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
 import { createSerializer } from '../../../base/time/serializer.ts';
-import type { GatewayStats } from '../gateway/gateway-counters.ts';
+import type { GatewayStats } from '../session/gateway-counters.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import type { DeviceListenerOptions } from './options.ts';
 import { type ListenerPlan, planListener } from './listener-plan.ts';

@@ -28,7 +28,7 @@ import type {
   RetainedWish,
   TransportMessage,
 } from '../api/device.ts';
-import { findUserDevice } from '../gateway/client-permissions.ts';
+import { findUserDevice } from '../session/client-permissions.ts';
 import { findTime } from '../models/device-time.ts';
 import { ClientMemory } from '../protocols/client-memory.ts';
 import { findJson, isName, nameLengthMax, payloadError, valueToPayload, withErrors } from '../protocols/payloads.ts';

@@ -16,7 +16,7 @@ import type {
   RequestRoute,
   TransportMessage,
 } from '../api/device.ts';
-import { orderKeyOf } from '../gateway/online-devices.ts';
+import { orderKeyOf } from '../session/online-devices.ts';
 import { ChildProducts } from './child-products.ts';
 import { ClientMemory } from './client-memory.ts';
 import { findJsonBody, isName, payloadError, valueToPayload } from './payloads.ts';

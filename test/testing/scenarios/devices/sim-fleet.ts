@@ -4,7 +4,7 @@ import { ClusterError, readField } from '../../../../src/base/errors.ts';
 import { bytesToText, textToBytes } from '../../../../src/base/text.ts';
 import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.ts';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.ts';
-import { requestHandlersOf } from '../../../../src/features/devices/gateway/request-handlers.ts';
+import { requestHandlersOf } from '../../../../src/features/devices/session/request-handlers.ts';
 import { SessionTable } from '../../../../src/features/devices/session/session-table.ts';
 import type { ClusterNode } from '../../../../src/node/cluster-node.ts';
 import { productsOf } from '../../../../src/features/devices/api/node-products.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
-import { requestLimits, RequestLimiter } from '../../../../src/features/devices/gateway/request-limiter.ts';
+import { requestLimits, RequestLimiter } from '../../../../src/features/devices/session/request-limiter.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
 /** Asks all questions at once. Each takes `workMs`. */

@@ -30,7 +30,7 @@ import type { Product } from '../api/product.ts';
 import { goodValues } from '../directory/good-values.ts';
 import { findEpochMs } from '../../../base/time/epoch.ts';
 import { type ArrivalDeps, ArrivalTimes } from './arrival-times.ts';
-import { toOldestFirst } from './reading-lists.ts';
+import { toOldestFirst } from '../gateway/reading-lists.ts';
 import { findReportId } from './report-ids.ts';
 import type { GatewayCounters } from './gateway-counters.ts';
 import { orderKeyOf, type ReportingDevice } from './online-devices.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type DeviceServices, deviceServices } from '../../../../src/features/devices/api/device-services.ts';
 import type { DeviceClient } from '../../../../src/features/devices/api/device.ts';
-import { ServiceRequestHandler } from '../../../../src/features/devices/gateway/service-request-handler.ts';
+import { ServiceRequestHandler } from '../../../../src/features/devices/session/service-request-handler.ts';
 import { extend } from '../../../../src/host/feature.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 

@@ -5,7 +5,7 @@ import { serviceOverrides, type DeviceServices, deviceServices } from '../api/de
 import { rolloutHooksOf } from '../api/message-hold.ts';
 import { loadProvisioner } from '../api/provisioning.ts';
 import type { NodeDevices } from '../directory/node-devices.ts';
-import type { GatewayDeps } from './device-gateway.ts';
+import type { GatewayDeps } from '../gateway/device-gateway.ts';
 import { ServiceRequestHandler } from './service-request-handler.ts';
 
 /**

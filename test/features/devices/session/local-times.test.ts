@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { LocalTimes } from '../../../../src/features/devices/gateway/local-times.ts';
+import { LocalTimes } from '../../../../src/features/devices/session/local-times.ts';
 
 const minuteMs = 60_000;
 /** The clocks go back at the time 0. */
