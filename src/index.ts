@@ -13,6 +13,7 @@ export { packageVersion } from './base/version.ts';
 export type { Account, Accounts, Role } from './cluster/access/options.ts';
 export { lan, local, type Profile, wan } from './cluster/membership/node-profiles.ts';
 export type { NodeState } from './host/host-node.ts';
+export type { Duration, Size, Time } from './config/units.ts';
 export type { KeyRing } from './node/key-ring.ts';
 
 // Services and calls

@@ -7,12 +7,10 @@ import type { Metafile, Plugin } from 'esbuild';
 
 /**
  * The packages that become part of the code, with the files of their licences. Users do not install them.
- * Every start checks options, and loading all of valibot costs about 15 ms of CPU. CEL and CBOR are ES modules, which Jest cannot load.
+ * CEL and CBOR are ES modules, which Jest cannot load.
  * The reader of workbooks would install a package whose licence we do not allow, although our entry does not use it.
  */
 const ownParts = {
-  valibot: 'LICENSE.md',
-  '@valibot/to-json-schema': 'LICENSE.md',
   '@marcbachmann/cel-js': 'LICENSE',
   cborg: 'LICENSE',
   'read-excel-file': 'LICENSE',

@@ -67,7 +67,6 @@ export const permits: readonly Permit[] = [
     name: /^yaml$/,
     files: /^(config|cli|state\/(registry\/external|resources)|features\/(rules|devices\/(products|commands)))\//,
   },
-  { name: /^(valibot|@valibot\/to-json-schema)$/, files: /^config\// },
   { name: /^rsocket-(core|tcp-client|tcp-server|flowable)(\/|$)/, files: /^cluster\/link\/rsocket-js/, dynamic: true },
   { name: /^@opentelemetry\/api$/, files: /^(cluster\/rpc|node\/telemetry)\// },
   { name: /^@standard-schema\/spec$/, files: /^cluster\/rpc\// },

@@ -113,8 +113,10 @@ export function describeGiven(value: unknown): string {
   if (typeof value === 'string') return value.length > 60 ? `'${value.slice(0, 60)}…'` : `'${value}'`;
   if (typeof value === 'function') return 'a function';
   if (Array.isArray(value)) return 'an array';
-  if (typeof value === 'object' && value !== null) return 'an object';
-  return String(value);
+  if (typeof value !== 'object' || value === null) return String(value);
+  const tag: unknown = Reflect.get(value, Symbol.toStringTag);
+  if (tag === 'Temporal.Duration') return `the Temporal.Duration ${JSON.stringify(value)}`;
+  return typeof tag === 'string' && tag.startsWith('Temporal.') ? `a ${tag}` : 'an object';
 }
 
 function rangeOf(min: number, max: number): string {

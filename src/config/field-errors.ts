@@ -82,6 +82,7 @@ const expectedByKind = {
   name: 'a name',
   boolean: 'true or false',
   address: 'host:port, or [ipv6]:port',
+  time: 'a Date, a Temporal.Instant, an ISO string with an offset, or milliseconds since 1970',
   data: 'a value',
   lazy: 'a value',
   code: 'a value of a program',

@@ -13,13 +13,13 @@ export type Presence = 'required' | 'defaulted' | 'optional';
 
 /**
  * The declaration of one configuration value. `In` is the type that a program passes, and `Out` is the type after
- * reading. A declaration is plain data, so it costs nothing at startup.
+ * reading. `Alias` has its further names, or is `string` if it has none. A declaration is plain data, so it costs nothing at startup.
  */
-export interface Field<In = unknown, Out = unknown, Is extends Presence = Presence> {
+export interface Field<In = unknown, Out = unknown, Is extends Presence = Presence, Alias extends string = string> {
   readonly form: Form;
   readonly traits: Traits;
   /** A phantom property that only carries the types. It is never set. */
-  readonly types?: { readonly given: In; readonly resolved: Out; readonly presence: Is };
+  readonly types?: { readonly given: In; readonly resolved: Out; readonly presence: Is; readonly alias: Alias };
 }
 
 /** Fields by name. */
@@ -46,7 +46,10 @@ export interface Traits<In = unknown> {
   readonly defaultValue?: In;
   /** The field must be given. */
   readonly required?: boolean;
-  /** Further names of the field, such as those of another product's files. The reference does not list them. */
+  /**
+   * Further names of the field, such as those of the last release or of another product's files. They compile, but
+   * errors and the reference do not list them. An alias of `drainMs` takes a number only if it ends in `Ms` too.
+   */
   readonly aliases?: readonly string[];
   /**
    * The field is accepted only because stored resources or existing files have it. Errors, help and the reference do
@@ -97,7 +100,7 @@ export interface Range {
  */
 export type LeafForm =
   | ({ readonly kind: 'text'; readonly pattern: RegExp | undefined } & Range)
-  | { readonly kind: 'name' | 'boolean' | 'address' }
+  | { readonly kind: 'name' | 'boolean' | 'address' | 'time' }
   | { readonly kind: 'path'; readonly takesPem: boolean; readonly isSecret: boolean }
   | ({ readonly kind: 'count' | 'number' | 'size' } & Range)
   | ({ readonly kind: 'duration'; readonly bare: BareUnit | undefined; readonly hasFractions: boolean } & Range)
@@ -131,6 +134,16 @@ export type PresenceOf<T> = T extends { readonly required: true }
     ? 'defaulted'
     : 'optional';
 
+/** The aliases that these traits declare, or else `Otherwise`. */
+export type AliasOf<T, Otherwise extends string = string> = T extends {
+  readonly aliases: readonly (infer Alias extends string)[];
+}
+  ? Alias
+  : Otherwise;
+
+/** The aliases of a field, or `string` if it has none. */
+export type AliasIn<F extends Field> = NonNullable<F['types']>['alias'];
+
 /** The presence of a field. */
 export type PresenceIn<F extends Field> = NonNullable<F['types']>['presence'];
 
@@ -156,9 +169,22 @@ type ShortName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name
  * such as `5s` goes under the short name.
  */
 type GivenAt<S extends Shape, Name extends keyof S> = [ShortName<S, Name>] extends [never] ? Given<S[Name]> : number;
-/** True if the declared name must be present. A required field with a short name may be given under either name. */
+/** The aliases of a field, or `never` if it has none. */
+type AliasName<F extends Field> = string extends AliasIn<F> ? never : AliasIn<F>;
+/** The aliases that take a number, like the declared name `drainMs`. */
+type NumberAlias<S extends Shape, Name extends keyof S> = [ShortName<S, Name>] extends [never]
+  ? never
+  : Extract<AliasName<S[Name]>, `${string}${'Ms' | 'Bytes'}${'' | 'Max'}`>;
+/** The names of a field, other than the declared one, that take what its short name would take. */
+type OtherName<S extends Shape, Name extends keyof S> =
+  | ShortName<S, Name>
+  | Exclude<AliasName<S[Name]>, NumberAlias<S, Name>>;
+type GivenAtOther<S extends Shape, Name extends keyof S> = [ShortName<S, Name>] extends [never]
+  ? Given<S[Name]>
+  : Exclude<Given<S[Name]>, number>;
+/** True if the declared name must be present. A required field with other names may be given under any of them. */
 type IsMandatoryName<S extends Shape, Name extends keyof S> =
-  PresenceIn<S[Name]> extends 'required' ? ([ShortName<S, Name>] extends [never] ? true : false) : false;
+  PresenceIn<S[Name]> extends 'required' ? ([OtherName<S, Name>] extends [never] ? true : false) : false;
 
 /**
  * Renames a key of a mapped type to `To` without losing its doc comment, so that `drain` gets the hover text of
@@ -174,8 +200,8 @@ export type GivenShape<S extends Shape> = Flat<
   { readonly [Name in keyof S as IsMandatoryName<S, Name> extends true ? Name : never]: Given<S[Name]> } & {
     readonly [Name in keyof S as IsMandatoryName<S, Name> extends true ? never : Name]?: GivenAt<S, Name> | undefined;
   } & {
-    readonly [Name in keyof S as Renamed<Name, Name, ShortName<S, Name>>]?: Exclude<Given<S[Name]>, number> | undefined;
-  }
+    readonly [Name in keyof S as Renamed<Name, Name, OtherName<S, Name>>]?: GivenAtOther<S, Name> | undefined;
+  } & { readonly [Name in keyof S as Renamed<Name, Name, NumberAlias<S, Name>>]?: number | undefined }
 >;
 
 /** The object type that reading a shape returns. A field with neither a value nor a default is omitted. */

@@ -3,9 +3,7 @@
  * check YAML files, and the console uses it in its OpenAPI description. A file may spell a name in several ways:
  * camelCase or snake_case, an alias, or the short name without the unit (`drain: 5s` for `drainMs: 5000`).
  */
-import { toJsonSchema } from '@valibot/to-json-schema';
 import { type Field, type Form, formOf, isAllowedInFile, type LeafForm, type Shape, findShortName } from './field.ts';
-import { schemaOf } from './leaf-schema.ts';
 import { bothCases } from './similar-names.ts';
 import { durationToText, sizeToText } from './units.ts';
 
@@ -161,17 +159,39 @@ const secretReferenceSchemas = ['env', 'file'].map((source) => ({
   additionalProperties: false,
 }));
 
-/** False for a huge numeric bound, which only means "no limit" and is omitted from the schema. */
-function isMeaningfulConstraint(value: unknown): boolean {
-  return typeof value !== 'number' || Math.abs(value) < Number.MAX_SAFE_INTEGER;
+/** Omits a huge bound, which only means "no limit". */
+function bounds(limits: Readonly<Record<string, number>>): JsonSchema {
+  return Object.fromEntries(Object.entries(limits).filter(([, limit]) => Math.abs(limit) < Number.MAX_SAFE_INTEGER));
 }
+
+/** Returns the type and the constraints of a value that is written as the type of its field. */
+function plainSchemaOf(form: LeafForm): JsonSchema {
+  if (form.kind === 'text') {
+    const pattern = form.pattern === undefined ? {} : { pattern: form.pattern.source };
+    return { type: 'string', ...bounds({ minLength: form.min, maxLength: form.max }), ...pattern };
+  }
+  if (form.kind === 'secret') return { type: 'string', minLength: form.min };
+  if ('max' in form) {
+    const hasFractions = form.kind === 'number' || (form.kind === 'duration' && form.hasFractions);
+    return { type: hasFractions ? 'number' : 'integer', ...bounds({ minimum: form.min, maximum: form.max }) };
+  }
+  return schemaByKind[form.kind];
+}
+
+const schemaByKind = {
+  name: { type: 'string', minLength: 1 },
+  path: { type: 'string', minLength: 1 },
+  address: { type: 'string' },
+  boolean: { type: 'boolean' },
+  time: { anyOf: [{ type: 'string' }, { type: 'number' }] },
+  choice: {},
+  data: {},
+  code: {},
+};
 
 function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   if (form.kind === 'choice') return { enum: form.words };
-  const generatedEntries = Object.entries(toJsonSchema(schemaOf(form), { errorMode: 'ignore' }));
-  const schema = Object.fromEntries(
-    generatedEntries.filter(([name, value]) => name !== '$schema' && isMeaningfulConstraint(value)),
-  );
+  const schema = plainSchemaOf(form);
   if (form.kind === 'duration' && form.bare === 'refused' && isFile) {
     const withUnit = { type: 'string', pattern: `${numberPattern} ?[A-Za-z]+$` };
     return form.min > 0 ? withUnit : { anyOf: [withUnit, { enum: listUnitlessDurations(form.min) }] };

@@ -6,6 +6,8 @@
  */
 import { readField } from '../base/errors.ts';
 import type {
+  AliasIn,
+  AliasOf,
   Field,
   Given,
   GivenShape,
@@ -21,7 +23,15 @@ import type {
   Traits,
 } from './field.ts';
 import type { LateSecret } from './secret-text.ts';
-import { type BareUnit, type Duration, findDurationMs, findSizeBytes, type Size } from './units.ts';
+import {
+  type BareUnit,
+  type Duration,
+  type DurationText,
+  findDurationMs,
+  findSizeBytes,
+  type Size,
+  type Time,
+} from './units.ts';
 
 /** Rejects a misspelt trait at compile time, which a type parameter alone would allow. */
 type WithoutUnknownKeys<T, Known> = T & Readonly<Record<Exclude<keyof T, keyof Known>, never>>;
@@ -39,7 +49,7 @@ interface TextTraits extends Limited<string> {
  * A duration has two names, such as `drainMs` and `drain`. Unless `bare` is set, `drainMs: 5` means 5 ms, while `drain:
  * 5` is refused because nothing states its unit. 0 and -1 never need a unit.
  */
-interface DurationTraits extends Limited<number | Duration, number | Duration> {
+interface DurationTraits extends Limited<number | Duration, number | DurationText> {
   /**
    * The unit of a number that is given without one.
    * @defaultValue milliseconds, but refused under the name without `Ms`
@@ -78,28 +88,28 @@ export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = 
  */
 export function text<const T extends TextTraits = Traits<never>>(
   traits?: WithoutUnknownKeys<T, TextTraits>,
-): Field<string, string, PresenceOf<T>> {
+): Field<string, string, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'text', pattern: traits?.pattern, ...rangeOf(traits, 1) }, traits: traits ?? {} };
 }
 
 /** A string that names something, and is therefore safe to log. */
 export function name<const T extends Traits<string> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<string, string, PresenceOf<T>> {
+): Field<string, string, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'name' }, traits: traits ?? {} };
 }
 
 /** An integer. The minimum is 1 unless `min` is given. */
 export function count<const T extends Limited<number> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Limited<number>>,
-): Field<number, number, PresenceOf<T>> {
+): Field<number, number, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'count', ...rangeOf(traits, 1) }, traits: traits ?? {} };
 }
 
 /** A finite number. */
 export function number<const T extends Limited<number> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Limited<number>>,
-): Field<number, number, PresenceOf<T>> {
+): Field<number, number, PresenceOf<T>, AliasOf<T>> {
   const { min = -Number.MAX_VALUE, max = Number.MAX_VALUE }: Limited<number> = traits ?? {};
   return { form: { kind: 'number', min, max }, traits: traits ?? {} };
 }
@@ -107,7 +117,7 @@ export function number<const T extends Limited<number> = Traits<never>>(
 /** True or false. */
 export function boolean<const T extends Traits<boolean> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<boolean, boolean, PresenceOf<T>> {
+): Field<boolean, boolean, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'boolean' }, traits: traits ?? {} };
 }
 
@@ -115,17 +125,17 @@ export function boolean<const T extends Traits<boolean> = Traits<never>>(
 export function choice<const Word extends string | number | boolean, const T extends Traits<Word> = Traits<never>>(
   words: readonly Word[],
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<Word, Word, PresenceOf<T>> {
+): Field<Word, Word, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'choice', words }, traits: traits ?? {} };
 }
 
 /**
  * A duration, read as milliseconds. The minimum is 1 unless `min` is given. A field `drainMs` can also be written as
- * `drain: 5s`.
+ * `drain: 5s`, and in a program as a `Temporal.Duration`. With `max: Infinity`, it also accepts `Infinity`.
  */
 export function duration<const T extends DurationTraits = Traits<never>>(
   traits?: WithoutUnknownKeys<T, DurationTraits>,
-): Field<number | Duration, number, PresenceOf<T>> {
+): Field<number | Duration, number, PresenceOf<T>, AliasOf<T>> {
   return {
     form: {
       kind: 'duration',
@@ -137,13 +147,20 @@ export function duration<const T extends DurationTraits = Traits<never>>(
   };
 }
 
+/** A point in time in any form of `Time`, read as milliseconds since 1970. */
+export function time<const T extends Traits<Time> = Traits<never>>(
+  traits?: WithoutUnknownKeys<T, Traits>,
+): Field<Time, number, PresenceOf<T>, AliasOf<T>> {
+  return { form: { kind: 'time' }, traits: traits ?? {} };
+}
+
 /**
  * A size, read as bytes. The minimum is 1 unless `min` is given. A field `packetBytesMax` can also be written as
  * `packetMax: 1MiB`.
  */
 export function size<const T extends Limited<number | Size, number | Size> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Limited<number>>,
-): Field<number | Size, number, PresenceOf<T>> {
+): Field<number | Size, number, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'size', ...rangeOf(traits, 1, findSizeBytes) }, traits: traits ?? {} };
 }
 
@@ -153,21 +170,21 @@ export function size<const T extends Limited<number | Size, number | Size> = Tra
  */
 export function path<const T extends Traits<string> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<string, string, PresenceOf<T>> {
+): Field<string, string, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'path', takesPem: false, isSecret: false }, traits: traits ?? {} };
 }
 
 /** A certificate or key, as PEM text or a path. With `secret`, files may also use the syntax of a secret. */
 export function pem<const T extends Traits<string> & { readonly secret?: boolean } = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Traits & { readonly secret?: boolean }>,
-): Field<string, string, PresenceOf<T>> {
+): Field<string, string, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'path', takesPem: true, isSecret: traits?.secret === true }, traits: traits ?? {} };
 }
 
 /** `host:port` or `[ipv6]:port`. It stays a string. */
 export function address<const T extends Traits<string> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<string, string, PresenceOf<T>> {
+): Field<string, string, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'address' }, traits: traits ?? {} };
 }
 
@@ -177,21 +194,21 @@ export function address<const T extends Traits<string> = Traits<never>>(
  */
 export function secret<const T extends Omit<Limited<string>, 'max'> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Omit<Limited<string>, 'max'>>,
-): Field<string, string, PresenceOf<T>> {
+): Field<string, string, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'secret', min: traits?.min ?? 1, isLate: false }, traits: traits ?? {} };
 }
 
 /** A secret that is resolved at each use, so that it can change while the node runs. It also takes `{ file: NAME }`. */
 export function lateSecret<const T extends Traits<string> = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<string | { readonly env: string } | { readonly file: string }, LateSecret, PresenceOf<T>> {
+): Field<string | { readonly env: string } | { readonly file: string }, LateSecret, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'secret', min: 0, isLate: true }, traits: traits ?? {} };
 }
 
 /** Arbitrary user data, which is passed on unchanged. */
 export function data<const T extends Traits = Traits<never>>(
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<unknown, unknown, PresenceOf<T>> {
+): Field<unknown, unknown, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'data' }, traits: traits ?? {} };
 }
 
@@ -225,7 +242,8 @@ export function list<Item extends Field, const T extends ListTraits<Given<Item>>
 ): Field<
   readonly Given<Item>[] | (T extends { readonly single: true | 'commas' } ? Given<Item> : never),
   readonly Resolved<Item>[],
-  PresenceOf<T>
+  PresenceOf<T>,
+  AliasOf<T>
 > {
   return { form: { kind: 'list', item, single: traits?.single ?? false, ...rangeOf(traits, 0) }, traits: traits ?? {} };
 }
@@ -234,7 +252,7 @@ export function list<Item extends Field, const T extends ListTraits<Given<Item>>
 export function map<Item extends Field, const T extends MapTraits<Given<Item>> = Traits<never>>(
   item: Item,
   traits?: WithoutUnknownKeys<T, MapTraits<unknown>>,
-): Field<Readonly<Record<string, Given<Item>>>, Readonly<Record<string, Resolved<Item>>>, PresenceOf<T>> {
+): Field<Readonly<Record<string, Given<Item>>>, Readonly<Record<string, Resolved<Item>>>, PresenceOf<T>, AliasOf<T>> {
   const limit = traits?.max === undefined ? {} : { max: traits.max };
   return { form: { kind: 'map', item, ...limit }, traits: traits ?? {} };
 }
@@ -258,7 +276,7 @@ export function union<const Tag extends string, Groups extends Readonly<Record<s
 export function either<const Choices extends readonly Field[], const T extends Traits = Traits<never>>(
   choices: Choices,
   traits?: WithoutUnknownKeys<T, Traits>,
-): Field<Given<Choices[number]>, Resolved<Choices[number]>, PresenceOf<T>> {
+): Field<Given<Choices[number]>, Resolved<Choices[number]>, PresenceOf<T>, AliasOf<T>> {
   return { form: { kind: 'either', choices }, traits: traits ?? {} };
 }
 
@@ -270,7 +288,7 @@ export function either<const Choices extends readonly Field[], const T extends T
 export function converted<F extends Field, Out>(
   from: F,
   convert: (value: Resolved<F>, reading: ReadContext) => Out,
-): Field<Given<F>, Out, PresenceIn<F>> {
+): Field<Given<F>, Out, PresenceIn<F>, AliasIn<F>> {
   return { form: { kind: 'converted', from, convert }, traits: from.traits };
 }
 
@@ -283,7 +301,7 @@ export function lazy<In, Out>(get: () => Field<In, Out>): Field<In, Out, 'option
 export function having<F extends Field, const T extends Traits<Given<F>>>(
   field: F,
   traits: WithoutUnknownKeys<T, Traits>,
-): Field<Given<F>, Resolved<F>, PresenceAfter<F, T>> {
+): Field<Given<F>, Resolved<F>, PresenceAfter<F, T>, AliasOf<T, AliasIn<F>>> {
   return { form: field.form, traits: { ...field.traits, ...traits } };
 }
 

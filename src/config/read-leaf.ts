@@ -6,10 +6,9 @@
  * A secret is a list of parts, each a literal or a reference to a variable or a file, such as the placeholder
  * `${NAME}`. The parts are joined here, except for a *late* secret, which is resolved at each use.
  */
-import { is } from 'valibot';
+import { findAddress } from '../base/address.ts';
 import { errorText, withoutCode } from '../base/errors.ts';
 import type { Field, LeafForm, ReadContext, ReadOptions } from './field.ts';
-import { schemaOf } from './leaf-schema.ts';
 import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.ts';
 import {
   checkVariablePrefix,
@@ -18,7 +17,7 @@ import {
   type SecretPart,
   splitSecret,
 } from './secret-text.ts';
-import { findDurationMs, findSizeBytes } from './units.ts';
+import { findGivenDurationMs, findSizeBytes, findTimeMs } from './units.ts';
 
 /** Reads a value that has no nested fields. On an error, records it and returns `undefined`. */
 export function readLeaf(field: Field, form: LeafForm, context: ReadContext): unknown {
@@ -33,12 +32,41 @@ export function readLeaf(field: Field, form: LeafForm, context: ReadContext): un
   const value = isSecret ? readSecret(field, form, context) : fromText(form, parseRadix(form, context));
   // A late secret is returned as its parts, and `undefined` means that an error was recorded.
   if (isSecret && typeof value !== 'string') return value;
-  if (is(schemaOf(form), value)) {
+  if (isValidLeaf(form, value)) {
     if (!isSecret) warnOfPlaceholder(value, context);
     return form.kind === 'path' ? resolvePath(String(value), options) : value;
   }
   if (!isSecret) return recordExpectedError(field, context, 'type');
   return recordError(context, `give ${expectedOf(field)}, not ${String(value).length} characters`);
+}
+
+/** Whether a value, after its conversion, meets the constraints of its field. */
+export function isValidLeaf(form: LeafForm, value: unknown): boolean {
+  if (form.kind === 'code') return form.isValid(value);
+  if (form.kind === 'choice') return form.words.some((word) => word === value);
+  if (typeof value === 'number') return isValidNumber(form, value);
+  if (typeof value === 'string') return isValidString(form, value);
+  return form.kind === 'data' || (form.kind === 'boolean' && typeof value === 'boolean');
+}
+
+function isValidNumber(form: LeafForm, value: number): boolean {
+  const { kind } = form;
+  if (kind !== 'count' && kind !== 'duration' && kind !== 'size' && kind !== 'number') {
+    return kind === 'time' || kind === 'data';
+  }
+  const hasFractions = kind === 'number' || (kind === 'duration' && form.hasFractions);
+  // Unlike `Number.isInteger`, the comparison accepts `Infinity`, which a field with that maximum takes for "no limit".
+  return value >= form.min && value <= form.max && (hasFractions || Math.floor(value) === value);
+}
+
+function isValidString(form: LeafForm, value: string): boolean {
+  const { kind } = form;
+  if (kind === 'text') {
+    return value.length >= form.min && value.length <= form.max && form.pattern?.test(value) !== false;
+  }
+  if (kind === 'secret') return value.length >= form.min;
+  if (kind === 'address') return findAddress(value) !== undefined;
+  return kind === 'data' || ((kind === 'name' || kind === 'path') && value !== '');
 }
 
 const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration', 'size']);
@@ -81,11 +109,11 @@ function parseRadix({ kind }: LeafForm, context: ReadContext): ReadContext {
 /** Converts a value to the type of its field, if it was written as another type. */
 function fromText(form: LeafForm, context: ReadContext): unknown {
   const { value, options } = context;
-  const isCode = (options.from ?? 'code') === 'code';
-  if (form.kind === 'duration') return roundUp(form, toMs(form, context, isCode));
-  // A size string from a program must have a unit, so one that ends in a digit is left to fail validation.
-  if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return toBytes(value);
-  const text = isCode ? undefined : findTextToParse(form, context);
+  const needsUnit = context.needsUnit === true;
+  if ((options.from ?? 'code') === 'code') return fromCode(form, value, needsUnit);
+  if (form.kind === 'duration' || form.kind === 'time') return fromCode(form, findNumber(value) ?? value, needsUnit);
+  if (form.kind === 'size' && typeof value === 'string') return toBytes(value);
+  const text = findTextToParse(form, context);
   if (text === undefined || form.kind === 'data' || form.kind === 'code') return value;
   if (form.kind === 'boolean') return booleanWords.get(text.trim().toLowerCase());
   if (form.kind === 'choice') {
@@ -93,6 +121,14 @@ function fromText(form: LeafForm, context: ReadContext): unknown {
     return form.words.find((word) => word === value) ?? form.words.find(isSame);
   }
   return ['count', 'number', 'size'].includes(form.kind) ? findNumber(value) : text;
+}
+
+/** Converts a duration, time or size that a program gives to a number. Other values stay as they are. */
+export function fromCode(form: LeafForm, value: unknown, needsUnit: boolean): unknown {
+  if (form.kind === 'duration') return roundUp(form, toMs(form, value, needsUnit));
+  if (form.kind === 'time') return findTimeMs(value);
+  // A size string from a program must have a unit, so one that ends in a digit is left to fail validation.
+  return form.kind === 'size' && typeof value === 'string' && !/\d$/.test(value) ? toBytes(value) : value;
 }
 
 const booleanWords: ReadonlyMap<string, boolean> = new Map([
@@ -111,13 +147,12 @@ function toBytes(text: string): number | undefined {
  * Converts a duration to milliseconds, or returns `undefined` if a required unit is missing. 0 and -1 (no limit) need
  * no unit.
  */
-function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadContext, isCode: boolean): unknown {
+function toMs(form: LeafForm & { kind: 'duration' }, amount: unknown, needsUnit: boolean): number | undefined {
+  if (typeof amount !== 'number') return findGivenDurationMs(amount);
   // A plain number has the unit that the field declares. If it declares none, the name decides: `drainMs: 5` means
   // milliseconds, while `drain: 5` is refused, because nothing states the unit.
-  const defaultUnit = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
-  const amount = isCode ? value : (findNumber(value) ?? value);
-  if (typeof amount === 'string') return findDurationMs(amount);
-  if (typeof amount !== 'number' || amount === 0 || amount === -1 || defaultUnit === 'ms') return amount;
+  const defaultUnit = form.bare ?? (needsUnit ? 'refused' : 'ms');
+  if (amount === 0 || amount === -1 || defaultUnit === 'ms') return amount;
   return defaultUnit === 's' ? Math.round(amount * 1000) : undefined;
 }
 

@@ -235,7 +235,7 @@ export function findField(shape: Shape, key: string, { from = 'code' }: ReadOpti
  * files and flags, which ignores case, `_` and `-`. The keys of the second begin with a space, so that they cannot
  * match in the first.
  */
-function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
+export function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
   const spellings = new Map<string, Spelling>();
   for (const [name, field] of Object.entries(shape)) {
     const add = (key: string, needsUnit: boolean): void => {
@@ -243,7 +243,10 @@ function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
     };
     const shortName = findShortName(shape, name, field);
     if (shortName !== undefined) add(shortName, true);
-    for (const key of [name, ...(field.traits.aliases ?? [])]) add(key, false);
+    add(name, false);
+    for (const alias of field.traits.aliases ?? []) {
+      add(alias, shortName !== undefined && shortName !== name && !/Ms(?:Max)?$/.test(alias));
+    }
   }
   return spellings;
 }
@@ -254,9 +257,8 @@ function unknownFieldError(shape: Shape, key: string, { value, path, options }: 
     ([, field]) => field.traits.isOld !== true && (!isFile || isAllowedInFile(field)),
   );
   const shortNames = usable.map(([name, field]) => findShortName(shape, name, field) ?? name);
-  const names = isFile ? shortNames : usable.map(([name]) => name);
-  const similarName = findSimilarName(key, [...Object.keys(shape), ...shortNames]);
-  const advice = `${similarName === undefined ? '' : `did you mean ${similarName}? Or `}give ${names.join(', ') || 'no fields'}`;
+  const similarName = findSimilarName(key, [...shortNames, ...Object.keys(shape)]);
+  const advice = `${similarName === undefined ? '' : `did you mean ${similarName}? Or `}give ${shortNames.join(', ') || 'no fields'}`;
   const owner = pathToText([...(options.path ?? []), ...path]);
   const fieldError = (message: string): FieldError => ({ path: [...path, key], about: 'name', message });
   const within = owner === '' ? '' : `${owner}: `;

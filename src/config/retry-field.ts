@@ -1,12 +1,12 @@
 import type { Field, Group } from './field.ts';
 import { count, duration, fields } from './kinds.ts';
-import type { Duration } from './units.ts';
+import type { Duration, DurationText } from './units.ts';
 
 /** The defaults of a `retry` field. */
 export interface RetryDefaults {
   readonly attempts: number;
-  readonly backoff: Duration;
-  readonly backoffMax: Duration;
+  readonly backoff: DurationText;
+  readonly backoffMax: DurationText;
   /**
    * Upper limit of `attempts`.
    * @defaultValue 1000000

@@ -1,5 +1,34 @@
-/** A time with its unit, such as `500ms`, `30s`, `5m`, `2h` or `30d`. */
-export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
+/// <reference lib="esnext.temporal" />
+import { isDate } from '../base/data.ts';
+
+/** A duration as a string with its unit, such as `500ms`, `30s`, `5m`, `2h` or `30d`. */
+export type DurationText = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
+
+/**
+ * A length of time: a string with its unit, such as `500ms`, `30s`, `5m`, `2h` or `30d`, or a `Temporal.Duration`. A
+ * day has 24 hours. Months and years are refused, because their length varies.
+ */
+export type Duration = DurationText | TemporalDuration;
+
+/** A `Temporal.Duration`. It is described by its shape, so that a program compiles without the types of Temporal. */
+export interface TemporalDuration
+  extends
+    Readonly<Record<'years' | 'months' | 'weeks' | 'days' | 'hours' | 'minutes' | 'seconds', number>>,
+    Readonly<Record<'milliseconds' | 'microseconds' | 'nanoseconds' | 'sign', number>> {
+  readonly [Symbol.toStringTag]: 'Temporal.Duration';
+}
+
+/** A `Temporal.Instant` or `Temporal.ZonedDateTime`. */
+export interface TemporalTime {
+  readonly [Symbol.toStringTag]: 'Temporal.Instant' | 'Temporal.ZonedDateTime';
+  readonly epochMilliseconds: number;
+}
+
+/**
+ * A point in time: a `Date`, a `Temporal.Instant`, a `Temporal.ZonedDateTime`, an ISO string with an offset such as
+ * `2027-01-31T08:00Z`, or milliseconds since 1970.
+ */
+export type Time = Date | TemporalTime | string | number;
 
 /**
  * A size with its unit, such as `64KiB` or `1GB`. Each unit is 1024 times the one before it, with or without the `i`.
@@ -26,6 +55,64 @@ export function findDurationMs(text: string, bare: BareUnit = 'refused'): number
   const unitMs = timeUnits.find(([, , spelling]) => spelling.test(unitText))?.[1];
   const ms = Math.round(Number(amount) * (unitMs ?? Number.NaN));
   return Number.isSafeInteger(ms) ? ms : undefined;
+}
+
+/** Converts a string with a unit, or a `Temporal.Duration`, to milliseconds. Returns `undefined` for anything else. */
+export function findGivenDurationMs(value: unknown): number | undefined {
+  if (typeof value !== 'string') return isTemporalDuration(value) ? findFixedLengthMs(value) : undefined;
+  const cached = parsedDurations.get(value);
+  if (cached !== undefined) return cached;
+  const ms = findDurationMs(value);
+  if (ms === undefined || value.length > cachedLengthMax) return ms;
+  if (parsedDurations.size >= parsedDurationsMax) parsedDurations.clear();
+  parsedDurations.set(value, ms);
+  return ms;
+}
+
+/** A program gives the same few strings to each call, and parsing one costs more than all other checks of the call. */
+const parsedDurations = new Map<string, number>();
+const parsedDurationsMax = 256;
+const cachedLengthMax = 12;
+
+function findFixedLengthMs(duration: TemporalDuration): number | undefined {
+  if (duration.years !== 0 || duration.months !== 0 || duration.sign < 0) return undefined;
+  const hours = (duration.weeks * 7 + duration.days) * 24 + duration.hours;
+  const seconds = (hours * 60 + duration.minutes) * 60 + duration.seconds;
+  return seconds * 1000 + duration.milliseconds + duration.microseconds / 1e3 + duration.nanoseconds / 1e6;
+}
+
+/** Converts a {@link Time} to whole milliseconds since 1970. Returns `undefined` for anything else. */
+export function findTimeMs(value: unknown): number | undefined {
+  if (typeof value === 'number') return Math.abs(value) <= timeMaxMs ? Math.floor(value) : undefined;
+  if (typeof value === 'string') return findIsoTimeMs(value);
+  if (isExactTime(value)) return value.epochMilliseconds;
+  return typeof value === 'object' && value !== null && isDate(value) ? findTimeMs(value.valueOf()) : undefined;
+}
+
+/** The latest time that a `Date` can hold. */
+const timeMaxMs = 8.64e15;
+
+function findIsoTimeMs(text: string): number | undefined {
+  try {
+    return Temporal.Instant.from(text).epochMilliseconds;
+  } catch {
+    // The caller's error names the option and the accepted forms.
+    return undefined;
+  }
+}
+
+/** Like the next function, it compares the tag, to accept the values of another realm such as that of Jest. */
+function isTemporalDuration(value: unknown): value is TemporalDuration {
+  return tagOf(value) === 'Temporal.Duration';
+}
+
+function isExactTime(value: unknown): value is TemporalTime {
+  const tag = tagOf(value);
+  return tag === 'Temporal.Instant' || tag === 'Temporal.ZonedDateTime';
+}
+
+function tagOf(value: unknown): unknown {
+  return typeof value === 'object' && value !== null ? Reflect.get(value, Symbol.toStringTag) : undefined;
 }
 
 /** Parses a size such as `64KiB`, `1.5 GB` or `4096` into bytes. Returns `undefined` if it is invalid. */

@@ -13,6 +13,7 @@ import type { DeviceProtocol, DeviceRef, Framing } from '../api/device.ts';
 import { checkObject, optionError } from '../../../base/option-checks.ts';
 import { fields } from '../../../config/kinds.ts';
 import { read } from '../../../config/read.ts';
+import type { Shape } from '../../../config/field.ts';
 import { certificateFields, clientTls, serverTlsFields } from '../../../io/tls/tls-fields.ts';
 import { framingField } from '../network/framing/framing-field.ts';
 import {
@@ -66,7 +67,8 @@ export function planListener(rawOptions: DeviceListenerOptions): ListenerPlan {
   const tls = endpoint.isSecure ? { tls: rawOptions.connect === undefined ? serverTls : clientTls } : {};
   // `read` validates an object against a schema. The first call uses the schema of this transport, only to reject the
   // options of other transports. The second one parses the values into the type that all listeners share.
-  read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), rawOptions, { ownerName: errorSubject });
+  const shape: Shape = { ...commonFields.shape, ...transportShapes[kind], ...tls };
+  read(fields(shape), rawOptions, { ownerName: errorSubject });
   const options: ListenerSettings = read(listenerFields, rawOptions, {
     ownerName: errorSubject,
     withoutDefaults: true,

@@ -91,7 +91,7 @@ export class ConsumedEvent implements Delivery {
 
   async later(delay?: Duration | number): Promise<void> {
     const { sequence, attempt } = this;
-    const delayMs = typeof delay === 'string' ? findGivenMs('the delay', delay, undefined) : delay;
+    const delayMs = typeof delay === 'number' ? delay : findGivenMs('the delay', delay, undefined);
     if (delayMs !== undefined) checkInteger('delayMs', delayMs, 0, laterMsMax);
     await this.#session.settle(
       delayMs === undefined ? { kind: 'later', sequence, attempt } : { kind: 'later', sequence, attempt, delayMs },
