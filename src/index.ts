@@ -227,7 +227,9 @@ export type {
 export type {
   Admission,
   Authenticate,
+  AcceptedHandshake,
   ConnectAttempt,
+  WebSocketHandshake,
   DeviceFault,
   MessageOutcome,
   RequestRoute,

@@ -1,5 +1,5 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
-import type { DeviceLogin, Framing } from './device.ts';
+import type { AcceptedHandshake, DeviceLogin, Framing, WebSocketHandshake } from './device.ts';
 
 /** A protocol as two functions. Each may throw to refuse one frame or command; the error's message is the reason. */
 export interface ProtocolDefinition<State = Record<string, unknown>> {
@@ -11,6 +11,13 @@ export interface ProtocolDefinition<State = Record<string, unknown>> {
   readonly frame?: Framing;
   /** The first message of each connection must have `login`. @defaultValue false */
   readonly needsLogin?: boolean;
+  /** The WebSocket subprotocols that it speaks, the preferred one first. A client that offers only others is refused. */
+  readonly subprotocols?: readonly string[];
+  /**
+   * Finds the id of the device in the handshake of a WebSocket. The device is online, and gets commands, before its
+   * first frame, and its frames need not name it. Without a result, the client is refused with 404.
+   */
+  readonly identify?: (handshake: WebSocketHandshake) => string | undefined;
   /** Topic filters, for a protocol that reads `context.topic`. */
   readonly filters?: readonly string[];
   /** Which device each of these topics belongs to, for the permissions at a broker. */
@@ -30,6 +37,8 @@ export interface DecodeContext<State> {
   /** The MQTT topic, or the path of HTTP and CoAP. */
   readonly topic: string;
   readonly remote: string;
+  /** The path, headers and subprotocol of a WebSocket. */
+  readonly handshake: AcceptedHandshake | undefined;
   /** An object for each connection, empty at first. Keep it small. */
   readonly state: Partial<State>;
 }
@@ -76,6 +85,8 @@ export interface FrameCommand<State> {
   readonly input: unknown;
   /** Numbers the commands of the connection, from 1. Derive the command id from it. */
   readonly sequence: number;
+  /** The path, headers and subprotocol of a WebSocket. */
+  readonly handshake: AcceptedHandshake | undefined;
   readonly state: Partial<State>;
 }
 

@@ -81,6 +81,24 @@ export interface ClientInbox {
   resume(origin: DeviceOrigin): Promise<void>;
 }
 
+/** The request with which a client opens a WebSocket. The client chooses all of it. */
+export interface WebSocketHandshake {
+  /** The path of the URL without its query, such as `/ocpp/CP-4711`. It is still percent-encoded. */
+  readonly path: string;
+  /** The headers, by their names in lower case. Only a login gets `authorization`, `proxy-authorization` and `cookie`. */
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  /** The subprotocols that the client offers, the preferred one first. */
+  readonly subprotocols: readonly string[];
+}
+
+/** The handshake of an open WebSocket, with its results. */
+export interface AcceptedHandshake extends WebSocketHandshake {
+  /** The subprotocol that the listener has confirmed. */
+  readonly subprotocol: string | undefined;
+  /** The device that the protocol's `identify` has found. */
+  readonly device: DeviceRef | undefined;
+}
+
 /** One client's connection on any device transport. */
 export interface DeviceClient {
   /** The client id of the transport. It is not a device id. */
@@ -89,6 +107,8 @@ export interface DeviceClient {
   readonly remote: string;
   /** The user name that the client gave. It is verified only if the component authenticates clients. */
   readonly user: string | undefined;
+  /** Set if the client is a WebSocket at a device listener. */
+  readonly handshake?: AcceptedHandshake | undefined;
   /**
    * Set if the client is not a connection of the device (UDP, HTTP, another broker): a device is online this long after
    * each message.
@@ -175,6 +195,8 @@ export interface ConnectAttempt {
   readonly isEnrolling?: boolean;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
+  /** Set if the client opens a WebSocket at a device listener. */
+  readonly handshake?: WebSocketHandshake | undefined;
 }
 
 /**
@@ -193,6 +215,8 @@ export type Admission =
       readonly allows: (device: DeviceRef) => boolean;
       /** At a device listener: the verified user, if the client does not name it. */
       readonly user?: string;
+      /** The subprotocol to confirm, one of `handshake.subprotocols`. @defaultValue the protocol's choice */
+      readonly subprotocol?: string | undefined;
       /** What the login has learned about the client's secret, such as when it was issued. */
       readonly pass?: LoginPass | undefined;
     }
@@ -298,6 +322,8 @@ export interface TransportMessage {
   readonly child?: DeviceOrigin | undefined;
   /** @internal The message is the will of a client that this node has disconnected in order to stop or to move it. */
   readonly isForcedWill?: boolean | undefined;
+  /** @internal What the listener has already decoded from the payload, or from the handshake. */
+  readonly decoded?: Decoded | undefined;
   /** @internal Set if the client resends this message and all later ones unless it is acknowledged, as in MQTT. */
   readonly resends?: ResendState | undefined;
   /**
@@ -591,6 +617,13 @@ export interface DeviceProtocol {
   readonly forTenants?: readonly DeviceProtocol[] | undefined;
   /** How a TCP stream is split into frames, unless the listener specifies it. */
   readonly frame?: Framing | undefined;
+  /** The WebSocket subprotocols that it speaks, the preferred one first. A client that offers only others is refused. */
+  readonly subprotocols?: readonly string[] | undefined;
+  /**
+   * Finds the device in the handshake of a WebSocket. It is online, and gets commands, before its first frame. Without
+   * a result, the client is refused with 404.
+   */
+  readonly identify?: ((handshake: WebSocketHandshake) => DeviceRef | undefined) | undefined;
   /** The first item of each connection must be a `login`. */
   readonly needsLogin?: boolean | undefined;
   /** True if decoding depends on earlier messages, so that a shared subscription cannot divide them. */

@@ -4,6 +4,7 @@ import { checkFlag, checkFunction, checkOptionNames } from '../../../base/option
 import { bytesToText } from '../../../base/text.ts';
 import type { CommandFrame, DecodeContext, ProtocolDefinition } from '../api/device-definition.ts';
 import type {
+  AcceptedHandshake,
   DecodedItem,
   DeviceClient,
   DeviceCommand,
@@ -13,6 +14,7 @@ import type {
   EncodedCommand,
 } from '../api/device.ts';
 import { addItems, findDeviceByName, frameToMessage, type ConnectionIdentity } from './frame-items.ts';
+import { callback, list, text } from '../../../config/kinds.ts';
 import { read } from '../../../config/read.ts';
 import { framingField } from '../network/framing/framing-field.ts';
 
@@ -44,13 +46,13 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
     needsLogin,
     filters,
     topics,
+    ...readHandshakeOptions(definition, product),
     decode: ({ topic, payload }, client) => {
       const connection = connectionOf(client);
       const bytes = new Uint8Array(payload);
       const items: DecodedItem[] = [];
       try {
-        const decoded =
-          definition.decode(bytes, new FrameContext<State>(bytes, topic, client.remote, connection.state)) ?? [];
+        const decoded = definition.decode(bytes, new FrameContext<State>(bytes, topic, client, connection.state)) ?? [];
         for (const message of Array.isArray(decoded) ? decoded : [decoded]) {
           addItems(items, message, product, connection);
         }
@@ -85,13 +87,33 @@ const fields: ReadonlySet<string> = new Set([
   'name',
   'frame',
   'needsLogin',
+  'subprotocols',
+  'identify',
   'filters',
   'topics',
   'decode',
   'encode',
 ]);
 
+function readHandshakeOptions(
+  { subprotocols, identify }: Pick<ProtocolDefinition, 'subprotocols' | 'identify'>,
+  product: string,
+): Pick<DeviceProtocol, 'subprotocols' | 'identify'> {
+  const ownerName = 'defineDeviceProtocol';
+  if (subprotocols !== undefined) read(list(text()), subprotocols, { ownerName, path: ['subprotocols'] });
+  if (identify === undefined) return { subprotocols };
+  read(callback(), identify, { ownerName, path: ['identify'] });
+  return {
+    subprotocols,
+    identify: (handshake) => {
+      const id = identify(handshake);
+      return id === undefined ? undefined : { product, id };
+    },
+  };
+}
+
 interface ConnectionState extends ConnectionIdentity {
+  readonly handshake: AcceptedHandshake | undefined;
   readonly state: object;
   sequence: number;
 }
@@ -111,7 +133,9 @@ function connectionOf(client: DeviceClient): ConnectionState {
 }
 
 function createConnection(client: DeviceClient | undefined): ConnectionState {
-  return { device: findDeviceByName(client?.user), isPooled: client?.isPooled === true, state: {}, sequence: 0 };
+  const handshake = client?.handshake;
+  const device = handshake?.device ?? findDeviceByName(client?.user);
+  return { device, handshake, isPooled: client?.isPooled === true, state: {}, sequence: 0 };
 }
 
 function encode<State>(
@@ -122,7 +146,7 @@ function encode<State>(
 ): EncodedCommand {
   const { name, input, via } = command;
   connection.sequence += 1;
-  const { state, sequence } = connection;
+  const { state, sequence, handshake } = connection;
   const result = definition.encode?.({
     product: device.product,
     device: device.id,
@@ -130,6 +154,7 @@ function encode<State>(
     name,
     input,
     sequence,
+    handshake,
     state,
   });
   if (result === undefined) throw new TypeError('the protocol does not have this command');
@@ -150,13 +175,15 @@ function toPayloadError(error: unknown): DeviceFault {
 class FrameContext<State> implements DecodeContext<State> {
   readonly topic: string;
   readonly remote: string;
+  readonly handshake: AcceptedHandshake | undefined;
   readonly state: Partial<State>;
   readonly #frame: Uint8Array;
 
-  constructor(frame: Uint8Array, topic: string, remote: string, state: Partial<State>) {
+  constructor(frame: Uint8Array, topic: string, client: DeviceClient, state: Partial<State>) {
     this.#frame = frame;
     this.topic = topic;
-    this.remote = remote;
+    this.remote = client.remote;
+    this.handshake = client.handshake;
     this.state = state;
   }
 

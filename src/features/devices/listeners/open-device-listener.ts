@@ -2,9 +2,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { LimitedLog } from '../../../base/limited-log.ts';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.ts';
 import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
-import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.ts';
+import type { Authenticate, Decoded, DecodedItem, DeviceProtocol, DeviceRef } from '../api/device.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { createGateway, type NodeGateway } from '../api/gateway.ts';
+import { findDeviceByName } from '../gateway/frame-items.ts';
 import { createComponent } from './create-component.ts';
 import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.ts';
 import { admitCertificate, admitModem } from './admit-certificate.ts';
@@ -122,7 +123,11 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     proxies: proxiesToRanges(options.trustedProxies ?? []),
     hasTopics: protocol.filters !== undefined,
     isJson: protocol.isJson === true,
-    findRoute: protocol.findRoute && guardRoutes(node, protocol),
+    findRoute: protocol.findRoute && guard(node, protocol, 'findRoute', (request) => protocol.findRoute?.(request)),
+    identify:
+      protocol.identify &&
+      guard(node, protocol, 'identify', (handshake) => checkDevice(protocol.identify?.(handshake))),
+    subprotocols: protocol.subprotocols,
     // `limitGuesses` rate-limits failed logins, against password guessing.
     authenticate:
       authenticate && limitGuesses(guessesOf(node), 'devices', createAuthenticator(node, authenticate, transport)),
@@ -144,17 +149,29 @@ function createAuthenticator(
   return (attempt) => login(attempt.user === undefined ? { ...attempt, isToken: true } : attempt);
 }
 
-/** Wraps `findRoute` to catch and log exceptions. The path is untrusted input, and the function may be user code. */
-function guardRoutes({ parts }: HostNode, protocol: DeviceProtocol): DeviceProtocol['findRoute'] {
+/** Wraps a method of a protocol to catch and log exceptions. Its input is untrusted, and it may be user code. */
+function guard<Input, Result>(
+  { parts }: HostNode,
+  { name }: DeviceProtocol,
+  method: string,
+  call: (input: Input) => Result,
+): (input: Input) => Result | undefined {
   const log = new LimitedLog(parts.logger, parts.clock);
-  return (request) => {
+  return (input) => {
     try {
-      return protocol.findRoute?.(request);
+      return call(input);
     } catch (error) {
-      log.error('a device protocol failed', { protocol: protocol.name, method: 'findRoute', ...thrownToFields(error) });
+      log.error('a device protocol failed', { protocol: name, method, ...thrownToFields(error) });
       return undefined;
     }
   };
+}
+
+/** Returns the device if its name is valid. The client has chosen it. */
+function checkDevice(device: DeviceRef | undefined): DeviceRef | undefined {
+  if (device === undefined) return undefined;
+  if (typeof device.id !== 'string') throw new TypeError('identify must return the id of a device, and not be async');
+  return findDeviceByName(`${device.product}/${device.id}`);
 }
 
 /**
@@ -183,7 +200,7 @@ function createDelegatingProtocol(plan: () => ListenerPlan, decode: DeviceProtoc
   return {
     name: current().name,
     needsLogin: current().needsLogin,
-    decode: (message, client) => checkSecrets(decode(message, client), plan()),
+    decode: (message, client) => message.decoded ?? checkSecrets(decode(message, client), plan()),
     encode: (device, command, client) => current().encode(device, command, client),
     findCommandTarget: (filter, client) => current().findCommandTarget(filter, client),
     grantsFilter: (filter, client) => current().grantsFilter?.(filter, client) === true,

@@ -31,6 +31,8 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly needsAllMessages: boolean;
   readonly isJson: boolean;
   readonly hostState: HostState | undefined;
+  readonly subprotocols: DeviceProtocol['subprotocols'];
+  readonly identify: DeviceProtocol['identify'];
   readonly listAnnounced: DeviceProtocol['listAnnounced'];
   readonly #protocols: readonly DeviceProtocol[];
   /**
@@ -66,6 +68,9 @@ export class CombinedProtocol implements DeviceProtocol {
     this.needsLogin = protocols.some(({ needsLogin }) => needsLogin === true);
     this.needsAllMessages = protocols.some(({ needsAllMessages }) => needsAllMessages === true);
     this.hostState = protocols.find(({ hostState }) => hostState !== undefined)?.hostState;
+    this.subprotocols = protocols.find(({ subprotocols }) => subprotocols !== undefined)?.subprotocols;
+    const identifying = protocols.find(({ identify }) => identify !== undefined);
+    this.identify = identifying?.identify?.bind(identifying);
     this.isJson = protocols.every(({ isJson }) => isJson === true);
     this.#protocols = protocols;
     this.#fallback = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;

@@ -30,6 +30,8 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   /** The protocol reads and writes JSON. */
   readonly isJson?: boolean;
   readonly findRoute?: DeviceProtocol['findRoute'];
+  readonly identify?: DeviceProtocol['identify'];
+  readonly subprotocols?: DeviceProtocol['subprotocols'];
   /**
    * True if the cluster stores messages. A device must then be able to take any acknowledgement as proof that its
    * message is stored, so a message that fails gets none, not even one with an error code. @defaultValue false
@@ -126,6 +128,14 @@ export class ComponentContext {
     if (count === 0) return;
     this.counters.dropped += count;
     this.#log.warn('a listener dropped what a device sent', { remote, reason, count });
+  }
+
+  reportUnchosenSubprotocol(remote: string): void {
+    const remedy = 'give the protocol the option subprotocols, or return subprotocol from authenticate';
+    this.#log.warn('a device offers several subprotocols, and got its first because none is chosen', {
+      remote,
+      remedy,
+    });
   }
 
   /** Whether there is room for another client besides `count` existing ones. Reports `overloaded` if not. */

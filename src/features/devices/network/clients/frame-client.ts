@@ -1,14 +1,17 @@
 import { bytesToBase64 } from '../../../../base/base64.ts';
+import { emptyBytes } from '../../../../base/bytes.ts';
 import { ClusterError } from '../../../../base/errors.ts';
 import { textToBytes } from '../../../../base/text.ts';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.ts';
 import { after, type CancelTimer, type MonotonicMs } from '../../../../base/clock.ts';
 import type { PeerCertificate } from '../../../../io/transport/connections.ts';
 import type {
+  AcceptedHandshake,
   ClientBacklog,
   DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
+  DeviceRef,
   MessageOutcome,
   TransportMessage,
 } from '../../api/device.ts';
@@ -22,6 +25,7 @@ import type { UnauthenticatedConnection } from '../../../../io/transport/unauthe
 export interface FrameTransport {
   readonly remote: string;
   readonly user?: string | undefined;
+  readonly handshake?: AcceptedHandshake;
   /**
    * The listener limits the connections that have not authenticated yet, and this handle counts against that limit. The
    * client calls `leave` on it when the `authenticate` hook admits it, or when its first message is accepted.
@@ -108,6 +112,10 @@ export class FrameClient implements DeviceClient, ClientBacklog {
     return this;
   }
 
+  get handshake(): AcceptedHandshake | undefined {
+    return this.#transport.handshake;
+  }
+
   /** Calls the `authenticate` hook, if there is one, and opens the client. */
   async admit(accept: Accept, certificate?: PeerCertificate): Promise<void> {
     if (this.#context.settings.authenticate === undefined) return this.open(accept);
@@ -128,7 +136,31 @@ export class FrameClient implements DeviceClient, ClientBacklog {
     accept(this);
     if (this.#endReason !== undefined) this.#handlers?.inbox?.onEnded();
     this.#isBusy = false;
+    const device = this.#context.settings.needsLogin === true ? undefined : this.handshake?.device;
+    if (device !== undefined) void this.#bringOnline(device);
     this.proceed();
+  }
+
+  /**
+   * Brings the device of the handshake online. That is a message like any other, so it waits for the backlog of the
+   * device's previous connection.
+   */
+  async #bringOnline(device: DeviceRef): Promise<void> {
+    this.#isBusy = true;
+    const decoded = { kind: 'online', device } as const;
+    const outcome = await this.#handlers?.onMessage({
+      topic: '',
+      payload: emptyBytes,
+      qos: 1,
+      headers: noHeaders,
+      decoded,
+    });
+    if (outcome === undefined || !isAccepted(outcome)) {
+      return this.discard(outcome === 'not-authorized' ? outcome : 'overloaded');
+    }
+    this.#onOutcome(outcome);
+    this.#isBusy = false;
+    return this.proceed();
   }
 
   /**

@@ -3,17 +3,24 @@ import type { IncomingMessage } from 'node:http';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { ClusterError } from '../../../../base/errors.ts';
 import type { Connection } from '../../../../io/transport/connections.ts';
-import type { DisconnectReason } from '../../api/device.ts';
+import type { AcceptedHandshake, Admission, DisconnectReason } from '../../api/device.ts';
 import type { Accept, ComponentContext } from '../clients/component-context.ts';
 import { FrameClient } from '../clients/frame-client.ts';
 import { type Credentials, credentialsToAttempt } from '../clients/request-clients.ts';
 import type { ConnectionService } from '../clients/socket-component.ts';
 import { ConnectionStream } from './connection-stream.ts';
 import { HttpFront, readCredentials, rejectConnection } from './http-front.ts';
+import { chooseSubprotocol, readHandshake, withDeviceUser, withoutCredentials } from './websocket-handshake.ts';
 import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.ts';
 import { deviceReading } from '../../../../io/transport/transport-defaults.ts';
 import { respondToPings, limitFrames } from '../../../../io/transport/websocket-limits.ts';
+
+/** A client that may open its WebSocket. */
+interface AdmittedClient extends Pick<Credentials, 'remote' | 'user'> {
+  readonly admission: Admission & { readonly kind: 'admitted' };
+  readonly handshake: AcceptedHandshake;
+}
 
 /**
  * Serves devices over WebSocket. Each WebSocket message is one frame. A device gets text messages if its last message
@@ -60,38 +67,70 @@ export class WebSocketService implements ConnectionService {
   }
 
   async #upgrade(request: IncomingMessage, stream: ConnectionStream, head: Buffer): Promise<void> {
-    const context = this.#context;
-    const credentials = readCredentials(request, stream.connection, context.settings.proxies);
-    const { origin, host } = request.headers;
-    if (context.settings.paused) {
-      rejectConnection(stream, 503);
+    const admitted = await this.#admit(request, stream);
+    if (typeof admitted === 'number') {
+      rejectConnection(stream, admitted);
       return;
     }
-    if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
-      context.reportRefusal(
-        'notAuthorized',
-        credentials.remote,
-        `the option origins does not have ${origin.slice(0, 100)}`,
-      );
-      rejectConnection(stream, 403);
-      return;
-    }
-    const admission = await context.admit(credentialsToAttempt(credentials));
-    if (admission.kind === 'refused') {
-      rejectConnection(stream, admission.reason === 'unavailable' ? 503 : 401);
-      return;
-    }
-    this.#upgrades.options.maxPayload = context.settings.messageBytesMax;
+    // `handleUpgrade` reads its options synchronously.
+    this.#upgrades.options.maxPayload = this.#context.settings.messageBytesMax;
+    this.#upgrades.options.handleProtocols = () => admitted.handshake.subprotocol ?? false;
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();
       limitFrames(socket, this.#readTimeSlice);
       respondToPings(socket);
-      const client = this.#createClient(socket, stream, { ...credentials, user: admission.user ?? credentials.user });
+      const client = this.#createClient(socket, stream, admitted);
       this.#clients.add(client);
-      client.allows = admission.allows;
-      client.pass = admission.pass;
+      client.allows = admitted.admission.allows;
+      client.pass = admitted.admission.pass;
       client.open(this.#accept);
     });
+  }
+
+  /** Returns the client, or the HTTP status of its refusal. No log line has its path or subprotocols, which may be tokens. */
+  async #admit(request: IncomingMessage, stream: ConnectionStream): Promise<AdmittedClient | number> {
+    const context = this.#context;
+    const { paused, proxies, identify } = context.settings;
+    const given = readCredentials(request, stream.connection, proxies);
+    const { remote } = given;
+    const { origin, host } = request.headers;
+    if (paused) return 503;
+    if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
+      return this.#refuse(403, remote, `the option origins does not have ${origin.slice(0, 100)}`);
+    }
+    const handshake = readHandshake(request);
+    const visible = withoutCredentials(handshake);
+    const device = identify?.(visible);
+    if (identify !== undefined && device === undefined) {
+      return this.#refuse(404, remote, 'the protocol finds no device in the handshake');
+    }
+    const credentials = withDeviceUser(given, device);
+    const admission = await context.admit({ ...credentialsToAttempt(credentials), handshake });
+    if (admission.kind === 'refused') return admission.reason === 'unavailable' ? 503 : 401;
+    const user = admission.user ?? credentials.user;
+    return this.#negotiate({ remote, user, admission, handshake: { ...visible, device, subprotocol: undefined } });
+  }
+
+  /** Checks the device of a client that has logged in, and chooses its subprotocol. */
+  #negotiate(client: AdmittedClient): AdmittedClient | number {
+    const { remote, admission, handshake } = client;
+    const { device, subprotocols: offered } = handshake;
+    const { subprotocols } = this.#context.settings;
+    if (device !== undefined && !admission.allows(device)) {
+      return this.#refuse(403, remote, 'its login may not speak for the device in its handshake');
+    }
+    const subprotocol = chooseSubprotocol(offered, admission.subprotocol, subprotocols);
+    const expected = admission.subprotocol ?? subprotocols?.join(', ');
+    if (subprotocol === undefined && offered.length > 0) {
+      return this.#refuse(400, remote, `it offers none of the subprotocols ${expected}`);
+    }
+    if (expected === undefined && offered.length > 1) this.#context.reportUnchosenSubprotocol(remote);
+    return { ...client, handshake: { ...handshake, subprotocol } };
+  }
+
+  #refuse(status: number, remote: string, why: string): number {
+    this.#context.reportRefusal('notAuthorized', remote, why);
+    return status;
   }
 
   /**
@@ -109,13 +148,14 @@ export class WebSocketService implements ConnectionService {
     );
   }
 
-  #createClient(socket: WebSocket, stream: ConnectionStream, { remote, user }: Credentials): FrameClient {
+  #createClient(socket: WebSocket, stream: ConnectionStream, { remote, user, handshake }: AdmittedClient): FrameClient {
     const context = this.#context;
     const isFull = (): boolean => socket.bufferedAmount > context.settings.bufferedBytesMax;
     let sendsBinary = false;
     const client: FrameClient = new FrameClient(context, {
       remote,
       user,
+      handshake,
       unauthenticated: stream.unauthenticated,
       write: (frame) => {
         if (socket.readyState !== socket.OPEN) throw new ClusterError('unavailable', `${remote} has disconnected`);
