@@ -7,7 +7,6 @@
  * Jest test calls. Codecs know only the classes of this realm, so `toDataOfThisRealm` copies such objects first. With a
  * `Replacer`, that copy also converts class instances to data.
  */
-import { isNumberList } from './collections/number-list.ts';
 import { errorText } from './errors.ts';
 
 /** Deepest nesting of a value: far above real events, far below the limit of recursion. */
@@ -99,8 +98,6 @@ export function isData(value: unknown, depth: number, checkFieldLimits?: CheckFi
 
 function isDataObject(value: object, depth: number, checkFieldLimits: CheckFieldLimits | undefined): boolean {
   if (Array.isArray(value)) {
-    // The decoder tags long arrays of numbers, and those have a faster check.
-    if (isNumberList(value)) return true;
     for (let index = 0; index < value.length; index += 1) {
       if (!isData(value[index], depth, checkFieldLimits)) return false;
     }

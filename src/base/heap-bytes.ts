@@ -6,7 +6,6 @@
  * owns, which may change, contain cycles or have getters. The literal numbers in both approximate V8's sizes in bytes:
  * an overhead per object, field or string, 8 per reference, and 2 per character.
  */
-import { isNumberList } from './collections/number-list.ts';
 import { isMap, isPlainObject, isSet } from './data.ts';
 
 /** Cache of the sizes of large values. One event is passed to many rules, which would otherwise each traverse it. */
@@ -19,14 +18,6 @@ const depthMax = 64;
  * value with cycles, which would take exponential time otherwise. Other values do not pay for the set.
  */
 let visited: Set<object> | undefined;
-/** Heap bytes of a number with its slot in an array. */
-const numberBytes = 24;
-/**
- * An array of numbers can be measured by its length, but `isNumberList` must first read all of it. A traversal that is
- * close to its limit would stop after a part of the array anyway. So it tries `isNumberList` only while more than this
- * many bytes remain until the limit.
- */
-const numberListCheckBytesMin = 4_194_304;
 /** Heap bytes of an entry of a `Map`, which counts as an array of two. */
 const entryBytes = 72;
 
@@ -64,6 +55,14 @@ export function estimateMutableBytes(value: unknown, bytesMax: number, includesB
   return sum.bytes;
 }
 
+/** Heap size above which a value is heavy. A smaller value is copied or encoded within a few milliseconds. */
+const heavyBytes = 2_097_152;
+
+/** Whether a traversal of the value would take long. This check itself stops at the threshold. */
+export function isHeavy(value: unknown): boolean {
+  return estimateMutableBytes(value, heavyBytes, false) > heavyBytes;
+}
+
 type Fields = Readonly<Record<string, unknown>>;
 
 interface BoundedEstimate {
@@ -93,8 +92,7 @@ function addValueBytes(value: unknown, depth: number, sum: BoundedEstimate): voi
 function addChildBytes(value: object, depth: number, sum: BoundedEstimate): void {
   const { bytesMax: most } = sum;
   if (Array.isArray(value)) {
-    if (most - sum.bytes > numberListCheckBytesMin && isNumberList(value)) sum.bytes += value.length * numberBytes;
-    else for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addValueBytes(value[at], depth + 1, sum);
+    for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addValueBytes(value[at], depth + 1, sum);
   } else if (isPlainObject(value)) {
     addFieldBytes(value as Fields, depth + 1, sum);
   } else if (value instanceof Map) {
@@ -140,9 +138,7 @@ function estimateBytes(value: unknown, depth: number, includesByteArrays: boolea
   if (typeof value === 'string') return 24 + 2 * value.length;
   if (typeof value !== 'object' || value === null || shouldSkip(value, depth)) return 16;
   if (ArrayBuffer.isView(value)) return 200 + (includesByteArrays ? value.byteLength : 0);
-  if (Array.isArray(value)) {
-    return 64 + (isNumberList(value) ? value.length * numberBytes : walkItems(value, depth + 1, includesByteArrays));
-  }
+  if (Array.isArray(value)) return 64 + walkItems(value, depth + 1, includesByteArrays);
   if (Symbol.iterator in value && isMap(value)) return 200 + walkEntries(value, depth + 1, includesByteArrays);
   if (Symbol.iterator in value && isSet(value)) return 200 + walkItems(value, depth + 1, includesByteArrays);
   return 64 + walkFields(value as Fields, depth + 1, includesByteArrays);

@@ -7,7 +7,6 @@
  * file. It starts with the _owners_ that hold the most memory. An owner is the login of a client, or its tenant. See
  * docs/internals/budgets.md.
  */
-import { payloadBytesMax } from './limits.ts';
 
 /**
  * One row of `heapTable`. Its limit is `share` times the heap limit, clamped between `bytesMin` and `bytesMax`. The
@@ -46,8 +45,6 @@ export const heapTable = {
   // Handlers that are still running although their callers no longer wait.
   lateHandlers: { share: 1 / 4, group: 'burst' },
   lateHandlersOfOwner: { share: 1 / 8, within: 'lateHandlers' },
-  // Large events that arrive from edges, which are nodes at other sites that send to this cluster.
-  longEventsOfEdges: { share: 1 / 4, group: 'burst' },
   // Events that wait to be evaluated by any rule.
   allRuleEvents: { share: 1 / 4, bytesMin: 64 * mebibyte, group: 'burst' },
   // The events that wait for one rule. It is half of `allRuleEvents`, so that one full queue leaves capacity for the
@@ -83,15 +80,9 @@ export const heapTable = {
   tenantPatterns: { share: 1 / 16, group: 'each' },
 
   // Group `value`: one value, while it is read, computed or written.
-  decodedValue: { share: 1 / 8, bytesMin: 32 * mebibyte, group: 'value' },
-  // One payload from a peer that has connected with an account. As a string, it can take twice its bytes. The minimum
-  // fits the largest chunk of a stream.
-  accountPayload: { share: 1 / 16, bytesMin: 18 * mebibyte, bytesMax: payloadBytesMax, group: 'value' },
   // The values that one evaluation of a rule's expression holds.
   evaluation: { share: 1 / 4, bytesMin: 64 * mebibyte, group: 'value' },
   yamlDocument: { share: 1 / 4, group: 'value' },
-  // The temporary memory for writing byte arrays as JSON, where each byte becomes a number.
-  bytesAsJson: { share: 1 / 2, group: 'value' },
 
   // Group `outside`: mostly buffers outside the heap. The heap limit only serves as a measure of the machine's size.
   jobRuns: { share: 5 / 16, group: 'outside' },

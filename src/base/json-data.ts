@@ -1,4 +1,3 @@
-import { isNumberList } from './collections/number-list.ts';
 import { dataDepthMax, type DataError, isDate, isPlainObject } from './data.ts';
 
 /**
@@ -19,7 +18,7 @@ function findError(value: unknown, depth: number, isText: IsText): DataError | u
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : errorHere(`JSON has no ${value}`);
   if (typeof value !== 'object') return errorHere(`JSON has no ${typeof value}`);
   if (depth >= dataDepthMax) return errorHere(`it is nested deeper than ${dataDepthMax}, or contains itself`);
-  if (Array.isArray(value)) return isNumberList(value) ? undefined : findItemError(value, depth, isText);
+  if (Array.isArray(value)) return findItemError(value, depth, isText);
   // Check plain objects first, because `isDate` throws and catches an error for every other object, which takes
   // microseconds.
   if (isPlainObject(value)) return isText(value) ? undefined : findFieldError(value, depth, isText);

@@ -2,7 +2,9 @@
  * Estimates from its source how much heap JSON would take once it is parsed, so that untrusted input can be refused
  * before `JSON.parse` exhausts the memory.
  */
-import { finishNow, type Sliced } from './time/slices.ts';
+import { ClusterError } from './errors.ts';
+import { partsBytesMax } from './limits.ts';
+import { parseJson } from './parse-json.ts';
 
 /**
  * True if parsing this JSON would take far more memory than the string. An object or array costs about 64 bytes, but
@@ -41,36 +43,23 @@ export function findJsonHeapBytes(json: string | Uint8Array): number {
  */
 export function exceedsStructureBytes(text: string, bytesMax: number): boolean {
   // No character costs more than 64 bytes, so a short string needs no scan.
-  return text.length * 64 > bytesMax && finishNow(exceedsStructureBytesInSlices(text, bytesMax));
-}
-
-/** Like `exceedsStructureBytes`, but yields after each chunk. */
-export function* exceedsStructureBytesInSlices(text: string, bytesMax: number): Sliced<boolean> {
-  const scan = { at: 0, isInString: false, remainingBytes: bytesMax };
-  while (scan.at < text.length && scan.remainingBytes >= 0) {
-    scanChunk(text, scan, Math.min(text.length, scan.at + chunkLength));
-    yield;
-  }
-  return scan.remainingBytes < 0;
-}
-
-const chunkLength = 262_144;
-
-/**
- * Advances `scan` to `end`, and subtracts estimated heap bytes from the budget `scan.remainingBytes`: 64 per object or
- * array, 16 per further item, and 48 per field.
- */
-function scanChunk(text: string, scan: { at: number; isInString: boolean; remainingBytes: number }, end: number): void {
-  let { at, isInString: isInText, remainingBytes: left } = scan;
-  for (; at < end; at += 1) {
+  if (text.length * 64 <= bytesMax) return false;
+  let [left, isInString] = [bytesMax, false];
+  for (let at = 0; at < text.length && left >= 0; at += 1) {
     const code = text.charCodeAt(at);
-    if (code === quote) isInText = !isInText;
-    else if (isInText) at += code === backslash ? 1 : 0;
+    if (code === quote) isInString = !isInString;
+    else if (isInString) at += code === backslash ? 1 : 0;
     else if (code === openList || code === openObject) left -= 64;
     else if (code === comma) left -= 16;
     else if (code === colon) left -= 48;
   }
-  Object.assign(scan, { at, isInString: isInText, remainingBytes: left });
+  return left < 0;
+}
+
+/** `parseJson` for a payload of any length. Throws `too-large`, without parsing it, if it exceeds `partsBytesMax`. */
+export function parseLimitedJson(text: string): unknown {
+  if (!exceedsStructureBytes(text, partsBytesMax)) return parseJson(text);
+  throw new ClusterError('too-large', `the parts of this JSON would take more than ${partsBytesMax} bytes of memory`);
 }
 
 /** The error message for JSON that is too dense. */

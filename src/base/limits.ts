@@ -44,6 +44,15 @@ export const payloadBytesMax = 67_108_864;
 /** Largest encoded event, request or response. The rest of a payload is reserved for the data that accompanies it. */
 export const eventBytesMax: number = payloadBytesMax - 4_194_304;
 
+/** Longest payload from a peer that has logged in with an account. It fits the largest record of a stream. */
+export const accountPayloadBytesMax = 18_874_368;
+
+/**
+ * Maximum estimated heap size of the objects, fields and items of one value from outside the cluster. The contents of
+ * strings and byte arrays do not count. A value is decoded in one step, whose time depends mostly on this size.
+ */
+export const partsBytesMax = 33_554_432;
+
 /**
  * Maximum number of subscription groups on one node that can receive the same event or request. Further groups get
  * nothing.

@@ -51,7 +51,7 @@ export function isLongInteger(text: string): boolean {
  * Whether parsed JSON contains a number above 2^53. Walking the value is cheaper than searching the source for digits.
  * Throws a `RangeError` for nesting deeper than `depthLeft`.
  */
-export function hasLargeNumber(value: unknown, depthLeft: number): boolean {
+function hasLargeNumber(value: unknown, depthLeft: number): boolean {
   if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   if (!isContainer(value)) return false;
   if (depthLeft === 0) throw new RangeError('the JSON is nested too deeply');

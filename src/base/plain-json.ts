@@ -3,6 +3,7 @@
  * to data, and these functions apply it too, so that JSON does not reveal fields that it omits.
  */
 import { bytesToBase64 } from './base64.ts';
+import { dataDepthMax } from './data.ts';
 
 type Encode = (instance: object) => unknown;
 
@@ -36,7 +37,7 @@ function findEncoded(value: unknown, write: (data: unknown) => string): string |
 }
 
 /** Returns the content of a value that `toJson` writes as base64. */
-export function findBytes(value: unknown): Uint8Array | undefined {
+function findBytes(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   return value instanceof DataView ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength) : undefined;
@@ -48,11 +49,22 @@ export function findBytes(value: unknown): Uint8Array | undefined {
 export function toJson(value: unknown): string {
   // The result of a method that returns nothing.
   if (value === undefined) return 'null';
+  if (!needsReplacer(value, 0)) return JSON.stringify(value);
   return JSON.stringify(value, function replace(this: Readonly<Record<string, unknown>>, key, converted: unknown) {
     const encoded =
       encoders.size === 0 ? undefined : (findEncoded(this[key], toJson) ?? findEncoded(converted, toJson));
     return encoded === undefined ? replaceBuiltIn(this, key, converted) : JSON.parse(encoded);
   });
+}
+
+/** False for plain objects and arrays of JSON's own types, which are written several times faster without a replacer. */
+function needsReplacer(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value === 'bigint' || typeof value === 'function';
+  if (depth >= dataDepthMax || 'toJSON' in value) return true;
+  if (Array.isArray(value)) return value.some((item) => needsReplacer(item, depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return true;
+  for (const name in value) if (needsReplacer(Reflect.get(value, name), depth + 1)) return true;
+  return false;
 }
 
 /** `toJson` for an object, without registered classes. The browser client has none, and must stay small. */

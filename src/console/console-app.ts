@@ -34,7 +34,7 @@ import { type GuardParts, RequestGuard } from './access/request-guard.ts';
 import { sessionHandlers } from './access/session-handlers.ts';
 import { describeServices } from './clients/service-paths.ts';
 import type { ConsoleNode } from './console-node.ts';
-import { errorToResponse, jsonResponse, longJsonResponse, refusal, textResponse } from './error-response.ts';
+import { errorToResponse, jsonResponse, resultToResponse, refusal, textResponse } from './error-response.ts';
 import {
   type ConsoleResponse,
   bodyBytesMax,
@@ -47,9 +47,8 @@ import {
 import { pageResponse, type ReadPage } from './page-response.ts';
 import { findRoute, type FoundRoute, type Route } from './route.ts';
 import { KeyLimit } from '../base/time/rate-limit.ts';
-import { SliceQueue } from '../base/time/slices.ts';
 import { TurnBudget } from '../base/time/turn-budget.ts';
-import { checkQuery, prepareJson, readBody, readJson, readQuery, rejectMisplacedOptions } from './read-input.ts';
+import { checkQuery, readBody, readJson, readQuery, rejectMisplacedOptions } from './read-input.ts';
 import type { ConsoleOperationRequest } from './own-request.ts';
 import type { ClusterSample } from './cluster-sample.ts';
 import type { FleetRecord } from './fleet/fleet-record.ts';
@@ -105,8 +104,6 @@ const drainMsMax = { traffic: 10_000, other: 1000 };
 const viewersOfUserMax = 25;
 /** Maximum live responses of one tenant. A tenant creates its own accounts, so the limit per account is not enough. */
 const viewersOfTenantMax = 50;
-/** A body above this size is parsed in time slices. */
-const shortBodyBytesMax = 65_536;
 /**
  * The byte budget for the requests that start in one turn of the event loop, and the fixed cost of a request besides
  * its body.
@@ -143,7 +140,6 @@ export class ConsoleApp {
   readonly #viewers = new Set<Caller>();
   readonly #pollAuditLimit = new KeyLimit(pollAuditMs, auditedPollsMax);
   readonly #budget: TurnBudget;
-  readonly #longBodies: SliceQueue;
   readonly #operationEnded = new Listeners<void>();
   readonly #running = { traffic: 0, other: 0 };
   #isClosed = false;
@@ -152,7 +148,6 @@ export class ConsoleApp {
     this.#parts = parts;
     this.guard = new RequestGuard(parts);
     this.#budget = new TurnBudget(parts.clock, bytesPerTurn);
-    this.#longBodies = new SliceQueue(parts.clock);
   }
 
   /**
@@ -331,7 +326,6 @@ export class ConsoleApp {
    */
   #runWithinTurnBudget(found: FoundRoute, request: ChargedRequest, caller: Caller): Promise<ConsoleResponse> {
     const run = (): Promise<ConsoleResponse> => this.#run(found, request, caller);
-    if (request.body.length > shortBodyBytesMax) return this.#longBodies.run(prepareJson(request)).then(run);
     const cost = requestOverheadBytes + request.body.length;
     return this.#budget.take(cost) ? run() : this.#budget.runLater(cost, run);
   }
@@ -354,7 +348,7 @@ export class ConsoleApp {
       // `checkAccess` checks the caller's permission, and `handleHttp` is the handler.
       operation.checkAccess(input, caller);
       response = await operation.handleHttp(input, this.#createRequest(request, caller));
-      return response instanceof Live ? response : await longJsonResponse(this.#parts.clock, response);
+      return response instanceof Live ? response : resultToResponse(response);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
       throw error;

@@ -1,12 +1,8 @@
-import type { Clock } from '../base/clock.ts';
 import type { ErrorCode } from '../base/errors.ts';
 import { errorToStatus } from '../base/http-status.ts';
 import { toJson } from '../base/plain-json.ts';
 import { errorToBody } from '../host/operations/live.ts';
 import { findPageJson } from '../host/operations/paging.ts';
-import { finishSoon } from '../io/codec/codec-queue.ts';
-import { writeResponseToSend } from '../io/codec/json-writer.ts';
-import { textToBytesInSlices } from '../io/codec/utf8-builder.ts';
 import type { PlainResponse } from './http-message.ts';
 
 /** Converts an error to a JSON response. Its field `ran` says whether the work may have been done. */
@@ -18,15 +14,13 @@ export function jsonResponse(value: unknown, status = 200): PlainResponse {
   return bodyToResponse(`${toJson(value)}\n`, status);
 }
 
-/** Creates the JSON response for the result of an operation, which can have any size and is encoded in time slices. */
-export async function longJsonResponse(clock: Clock, value: unknown): Promise<PlainResponse> {
+/** Creates the JSON response for the result of an operation. */
+export function resultToResponse(value: unknown): PlainResponse {
   // The result may be a page of a list whose JSON was already built while measuring its size.
-  const page = findPageJson(value);
-  if (page === undefined) return bodyToResponse(await writeResponseToSend(clock, value, ['', '\n']), 200);
-  return bodyToResponse(await finishSoon(clock, textToBytesInSlices(`${page}\n`)), 200);
+  return bodyToResponse(`${findPageJson(value) ?? toJson(value)}\n`, 200);
 }
 
-function bodyToResponse(body: string | Uint8Array, status: number): PlainResponse {
+function bodyToResponse(body: string, status: number): PlainResponse {
   return { status, type: 'application/json; charset=utf-8', body };
 }
 

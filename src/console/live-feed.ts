@@ -5,13 +5,10 @@ import { errorText } from '../base/errors.ts';
 import { toJson } from '../base/plain-json.ts';
 import { every } from '../base/time/every.ts';
 import { jsonToMessage, toMessage } from '../host/operations/live.ts';
-import { finishSoon } from '../io/codec/codec-queue.ts';
-import { type JsonAffixes, writeResponseJson } from '../io/codec/json-writer.ts';
-import { textToBytesInSlices } from '../io/codec/utf8-builder.ts';
 import type { BusApi, BusEvent } from '../cluster/bus/api.ts';
 import type { Caller } from '../node/logins/caller.ts';
 import type { ClusterSample } from './cluster-sample.ts';
-import { ValueJsonCache } from './value-json-cache.ts';
+import { ValueJsonCache, type JsonAffixes } from './value-json-cache.ts';
 
 /** What a viewer has requested to see. */
 export interface FeedRequest {
@@ -47,7 +44,7 @@ function toEventAffixes(atMs: number, { topic, headers, source }: BusEvent): Jso
  * Writes to the viewer's response. Returns false, and writes nothing, if too much is already buffered for a slow
  * viewer.
  */
-type Send = (text: string | Uint8Array) => boolean;
+type Send = (text: string) => boolean;
 
 /**
  * Serves one request to `GET /api/live`, with which a *viewer*, such as the console's web page, watches the cluster. It
@@ -65,9 +62,6 @@ export class LiveFeed {
   #bytes = 0;
   /** Dropped events that have not been reported yet. */
   #dropped = 0;
-  /** True while a large event is being encoded in slices. Later events would overtake it, so they are dropped. */
-  #isEncoding = false;
-  #isGone = false;
 
   constructor(parts: FeedParts, request: FeedRequest, send: Send) {
     this.#parts = parts;
@@ -86,7 +80,6 @@ export class LiveFeed {
     if (sample) this.#startSamples(gone);
     return new Promise((resolve) => {
       gone.listen(() => {
-        this.#isGone = true;
         for (const stop of this.#cleanups) stop();
         resolve();
       });
@@ -95,7 +88,7 @@ export class LiveFeed {
 
   #onEvent(event: BusEvent): void {
     if (!this.#request.caller.principal.allows('receive', event)) return;
-    if (this.#isEncoding || this.#eventCount >= this.#request.eventsPerSecond || this.#bytes >= bytesPerSecond) {
+    if (this.#eventCount >= this.#request.eventsPerSecond || this.#bytes >= bytesPerSecond) {
       this.#dropped += 1;
       return;
     }
@@ -104,42 +97,15 @@ export class LiveFeed {
     const atMs = clock.wallMs();
     const jsonCache = findJsonCache(clock);
     const cachedValueJson = jsonCache.find(event, this);
-    // `writeResponseJson` returns a string for a small event, and a promise for a large one that it encodes in time
-    // slices.
     const json =
       cachedValueJson === undefined
-        ? writeResponseJson(clock, { atMs, topic, value, headers, source })
+        ? toJson({ atMs, topic, value, headers, source })
         : toEventAffixes(atMs, event).join(cachedValueJson);
-    if (cachedValueJson === undefined && typeof json === 'string') {
-      jsonCache.store(event, this, json, () => toEventAffixes(atMs, event));
-    }
-    if (typeof json === 'string') this.#sendEvent(this.#toMatchingMessage(json));
-    else void this.#sendLong(json);
-  }
-
-  async #sendLong(writing: Promise<string>): Promise<void> {
-    this.#isEncoding = true;
-    try {
-      const json = await writing;
-      const text = this.#isGone ? undefined : this.#toMatchingMessage(json);
-      const bytes = text === undefined ? undefined : await finishSoon(this.#parts.clock, textToBytesInSlices(text));
-      if (!this.#isGone) this.#sendEvent(bytes);
-    } catch (error) {
-      if (!this.#isGone) this.#send(toMessage('failed', { message: errorText(error) }));
-    }
-    this.#isEncoding = false;
-  }
-
-  /** Returns the message for an event, or `undefined` if it does not match the search. */
-  #toMatchingMessage(json: string): string | undefined {
+    if (cachedValueJson === undefined) jsonCache.store(event, this, json, () => toEventAffixes(atMs, event));
     const text = jsonToMessage('event', json);
     // An event that does not match was just as costly to encode, so it counts too.
     this.#bytes += text.length;
-    return text.includes(this.#request.search) ? text : undefined;
-  }
-
-  #sendEvent(text: string | Uint8Array | undefined): void {
-    if (text === undefined) return;
+    if (!text.includes(this.#request.search)) return;
     this.#eventCount += 1;
     if (!this.#send(text)) this.#dropped += 1;
   }

@@ -6,14 +6,12 @@ import { formOf, type ResolvedShape, type Shape, findShortName } from '../config
 import { fields } from '../config/kinds.ts';
 import { read } from '../config/read.ts';
 import { bothCases, suggestName } from '../config/similar-names.ts';
-import { isData } from '../base/data.ts';
+import { findDataError } from '../base/data.ts';
 import { ClusterError, errorText, withoutCode, readField } from '../base/errors.ts';
-import { findDataErrorInSlices, parseExactJsonInSlices } from '../base/sliced-json.ts';
 import { bytesToText } from '../base/text.ts';
-import { finishNow, type Sliced } from '../base/time/slices.ts';
-import { prepareLongValue } from './clients/long-values.ts';
 import type { ConsoleRequest } from './http-message.ts';
 import { isJsonTooDense, tooDenseText } from '../base/json-size.ts';
+import { parseExactJson } from '../base/parse-json.ts';
 
 /** Reads the query string. Empty and unknown parameters are ignored. Throws `invalid-options`. */
 export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequest, 'query'>): ResolvedShape<S> {
@@ -54,11 +52,14 @@ export function rejectMisplacedOptions(
 ): void {
   const { query } = request;
   if (query.size === 0) return;
+  let json: unknown;
   for (const name of [...Object.keys(body ?? {}), 'group', 'idempotencyKey']) {
     if (name in shape || spellingsOf(body ?? {}, name).every((key) => (query.get(key) ?? '') === '')) continue;
     const isField = body !== undefined && name in body;
     // If the client also sends the field in the body, nothing is lost.
-    if (isField && spellingsOf(body, name).some((key) => readField(readJson(request), key) !== undefined)) continue;
+    if (isField && spellingsOf(body, name).some((key) => readField((json ??= readJson(request)), key) !== undefined)) {
+      continue;
+    }
     const advice = isField ? ': put it into the body' : '';
     throw new ClusterError('invalid-options', `this endpoint has no parameter ${name}${advice}`);
   }
@@ -105,57 +106,17 @@ function readFields<S extends Shape>(shape: S, input: object, from: 'code' | 'te
 
 /** Parses the body as JSON. An empty body is `undefined`. */
 export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
-  const preparedResult = preparedBodies.get(body);
-  return preparedResult === undefined ? finishNow(parseBodyInSlices(body)) : preparedResult();
-}
-
-/**
- * Parses a large body in time slices ahead of time, so that `readJson` returns immediately. An error is stored and
- * thrown by `readJson`, because a route may ignore its body.
- */
-export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<void> {
-  try {
-    const value = yield* parseBodyInSlices(body);
-    preparedBodies.set(body, () => value);
-  } catch (error) {
-    preparedBodies.set(body, () => {
-      throw error;
-    });
-  }
-  yield;
-}
-
-/** The results of `prepareJson`, by body. Each function returns the value or throws the error. */
-const preparedBodies = new WeakMap<Uint8Array, () => unknown>();
-
-function* parseBodyInSlices(body: Uint8Array): Sliced<unknown> {
   if (body.length === 0) return undefined;
   const text = bytesToText(body);
   // Dense JSON has so many objects and arrays that parsing it would need too much memory.
   if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
-  yield;
   let value: unknown;
-  // The parser passes each parsed chunk to the callback. It checks that the chunk can be sent to another node, for
-  // example that it is not nested too deeply. This saves a second pass over a valid body.
-  const chunks = { areData: true };
   try {
-    value = yield* parseExactJsonInSlices(
-      text,
-      undefined,
-      (chunk, depth) => void (chunks.areData &&= isData(chunk, depth)),
-    );
+    value = parseExactJson(text);
   } catch (error) {
     throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
   }
-  if (chunks.areData) {
-    // If the body has a large field `value`, encode it now, so that forwarding it does not block the event loop later.
-    yield* prepareLongValue(value, text);
-    return value;
-  }
-  yield;
-  // A chunk was invalid, but it may not be part of the result: if JSON has two fields with the same name, the later one
-  // replaces the earlier one. So check the final value.
-  const problem = yield* findDataErrorInSlices(value);
+  const problem = findDataError(value);
   if (problem === undefined) return value;
   throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {
     details: problem,

@@ -12,7 +12,6 @@ import { type AuditRule, findAction, findSubject, isFrequentRequest } from '../h
 import { type Live, liveItems } from '../host/operations/live.ts';
 import { findNamedPermission, needsKey, type Operation } from '../host/operations/operation.ts';
 import { createMsgpackCodec } from '../io/codec/msgpack-codec.ts';
-import { encodeLater } from '../io/codec/codec-queue.ts';
 import { isIterable } from './clients/operation-calls.ts';
 import { allowCall } from './clients/service-calls.ts';
 import type { ConsoleOperationRequest } from './own-request.ts';
@@ -80,7 +79,7 @@ export async function relayCall(
     // change might still take effect, and the audit log must have its real result.
     const output = await run({ ...(audit === undefined && request.options()), ...routing });
     recordAudit('done', output);
-    return await (encodeLater(request.clock, codec, output) ?? codec.encode(output));
+    return codec.encode(output);
   } catch (error) {
     recordAudit(ClusterError.from(error, 'internal').code);
     throw error;
@@ -174,7 +173,7 @@ function checkKind({ method, isStream = false }: RelayedCall, isDeclaredAsStream
  */
 async function* readItems(
   open: () => unknown,
-  { caller, clock }: ConsoleOperationRequest,
+  { caller }: ConsoleOperationRequest,
   record: (result: string) => void,
 ): AsyncIterable<Uint8Array> {
   const { principal } = caller;
@@ -186,7 +185,7 @@ async function* readItems(
       if (caller.principal !== principal || principal.revoked.cancelled || caller.token?.hasExpired() === true) {
         throw new ClusterError('unauthorized', 'the login or its permissions have changed: try again');
       }
-      yield await (encodeLater(clock, codec, item) ?? codec.encode(item));
+      yield codec.encode(item);
     }
     result = 'done';
   } catch (error) {

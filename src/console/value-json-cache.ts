@@ -1,5 +1,7 @@
 import type { BusEvent } from '../cluster/bus/api.ts';
-import type { JsonAffixes } from '../io/codec/json-writer.ts';
+
+/** The JSON of a message before and after that of its value. */
+export type JsonAffixes = readonly [before: string, after: string];
 
 /** Messages up to this length are not cached. Each subscription serializes them itself. */
 const sharedTextLength = 512;
@@ -21,15 +23,16 @@ export class ValueJsonCache {
 
   /**
    * Caches the value's part of `text`, the JSON of a whole message. `toEnds` returns the JSON before and after the
-   * value.
+   * value. Returns the cached part, if any.
    */
-  store(event: BusEvent, reader: object, text: string, toEnds: () => JsonAffixes): void {
-    if (text.length <= sharedTextLength) return;
+  store(event: BusEvent, reader: object, text: string, toEnds: () => JsonAffixes): string | undefined {
+    if (text.length <= sharedTextLength) return undefined;
     const [before, after] = toEnds();
     // The prefix does not match if the value has no JSON form, because its field is then omitted.
-    if (!text.startsWith(before)) return;
+    if (!text.startsWith(before)) return undefined;
     if (this.#cached === undefined) void Promise.resolve().then(() => (this.#cached = undefined));
     this.#cached = { event, json: text.slice(before.length, -after.length), readers: new Set([reader]) };
+    return this.#cached.json;
   }
 
   /**

@@ -8,8 +8,7 @@ import { textToTime, timeToDate, timeToText } from '../base/date-text.ts';
 import { isLongInteger } from '../base/parse-json.ts';
 import { bytesToText } from '../base/text.ts';
 import { findEpochMs, findIsoTimeMs } from '../base/time/epoch.ts';
-import type { Sliced } from '../base/time/slices.ts';
-import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-heap.ts';
+import { parseLimitedJson } from '../base/json-size.ts';
 import { valueAt } from './value-at.ts';
 import { readOffsetMs, timeMethods } from './zone-functions.ts';
 
@@ -141,17 +140,9 @@ function toObject(fields: object): object {
 }
 
 /** Parses bytes or a string as JSON, such as the payload of an MQTT client. Other values are returned unchanged. */
-function json(value: unknown): unknown {
+export function json(value: unknown): unknown {
   const text = value instanceof Uint8Array ? bytesToText(value) : value;
-  return typeof text === 'string' ? parseWithinHeap(text.trim()) : value;
-}
-
-/**
- * Time-sliced version of `json`. If it returns `undefined`, the caller falls back to `json`, which produces the result
- * or the error message.
- */
-export function* readJsonInSlices(payload: string | Uint8Array): Sliced<unknown> {
-  return yield* findJsonInSlices((typeof payload === 'string' ? payload : bytesToText(payload)).trim());
+  return typeof text === 'string' ? parseLimitedJson(text.trim()) : value;
 }
 
 const earthRadiusM = 6_371_008.8;

@@ -72,7 +72,7 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
       if (!meter.isOver) throw error;
       throw meter.toError(text, {
         expression,
-        finish: (prepare) => finishInSlices(expression, message, clock, prepare),
+        finish: () => finishInSlices(expression, message, clock),
       });
     }
   };
@@ -88,19 +88,11 @@ export function runWithPauses(
   return runInSlices(sliced, new SlicedEvaluation(sliced, Infinity), message, clock);
 }
 
-/**
- * Evaluates in slices, and runs `prepare` on the value. The resulting function returns the value or throws the error.
- */
-function* finishInSlices(
-  expression: SlicedExpression,
-  message: RuleMessage,
-  clock: WallClock,
-  prepare?: (value: unknown) => Sliced<void>,
-): Sliced<() => unknown> {
+/** Evaluates in slices. The resulting function returns the value or throws the error. */
+function* finishInSlices(expression: SlicedExpression, message: RuleMessage, clock: WallClock): Sliced<() => unknown> {
   const evaluation = new SlicedEvaluation(expression);
   try {
     const value = yield* runInSlices(expression, evaluation, message, clock);
-    if (prepare !== undefined) yield* prepare(value);
     return () => value;
   } catch (error) {
     return () => {

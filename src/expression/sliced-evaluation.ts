@@ -4,7 +4,7 @@ import type { Sliced } from '../base/time/slices.ts';
 import { shareOfHeap } from '../base/heap-table.ts';
 import { readHeapLimit } from '../io/nodejs/read-heap.ts';
 import type { RuleFunctions } from './api.ts';
-import { readJsonInSlices } from './built-in-functions.ts';
+import { json } from './built-in-functions.ts';
 import {
   beforeFirstRun,
   countOperations,
@@ -305,24 +305,15 @@ export class SlicedEvaluation implements StepCounter {
     return collection instanceof Map || collection instanceof Set ? [...collection.keys()] : Object.keys(collection);
   }
 
-  /**
-   * Wraps the handler of `json()` so that it pauses too, because a payload is often as large as the value that it
-   * encodes.
-   */
+  /** Exempts `json()` from the limit on the steps of one function, because it limits the parts of its result itself. */
   #toJsonReader(handle: Handler<readonly unknown[]>): Handler<readonly unknown[]> {
-    let reading: Sliced<unknown> | undefined;
     return (values, second, third, fourth) => {
       const [payload] = values;
       const isText = typeof payload === 'string' || payload instanceof Uint8Array;
       if (!isText || payload.length < this.capacity / slicesInStepsMax) return handle(values, second, third, fourth);
-      const { length } = payload;
-      if (reading === undefined) this.#usedSteps += length;
-      const next = (reading ??= readJsonInSlices(payload)).next();
-      if (next.done !== true) throw halt;
-      reading = undefined;
-      this.#lastCost = length;
-      // The sliced reader returns nothing for invalid JSON. The original handler then produces the error.
-      return next.value ?? handle(values, second, third, fourth);
+      this.#usedSteps += payload.length;
+      this.#lastCost = payload.length;
+      return json(payload);
     };
   }
 

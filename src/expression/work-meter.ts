@@ -17,11 +17,8 @@ export interface StepCounter {
 export interface UnfinishedEvaluation {
   /** Identifies the expression. It is the key of the result in `FinishedResults`. */
   readonly expression: object;
-  /**
-   * Evaluates the expression again in slices, and runs `prepare` on its value. The resulting function returns the value
-   * or throws the error of the expression.
-   */
-  readonly finish: (prepare?: (value: unknown) => Sliced<void>) => Sliced<() => unknown>;
+  /** Evaluates the expression again in slices. The resulting function returns the value or throws the error. */
+  readonly finish: () => Sliced<() => unknown>;
 }
 
 /** Results of `UnfinishedEvaluation.finish`, by expression. */

@@ -38,7 +38,7 @@ import { StopSteps } from '../host/stop-steps.ts';
 import { announceZone, createZoneOf } from '../host/zones.ts';
 import { startTelemetry } from './telemetry/start-telemetry.ts';
 import { UndoStack } from '../base/collections/undo-stack.ts';
-import { shareOfHeap } from '../base/heap-table.ts';
+import { accountPayloadBytesMax } from '../base/limits.ts';
 import type { ClusterParts } from '../host/cluster-parts.ts';
 import { GuessLimit } from '../cluster/access/guess-limit.ts';
 import { Usage } from '../cluster/access/usage.ts';
@@ -162,9 +162,8 @@ function createMessaging(
   const foreignCodecs = [foreignJsonCodec, createPlainMsgpackCodec()];
   const rsocketClientDeps = { foreignCodecs, accounts, forwardsClients: options.rsocketForwarding };
   const tags = { ...environment.hostTags, ...options.tags };
-  const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
   const rpc = new NodeRpc(
-    { ...shared, tables, random: random.fork('rpc'), codec, ...rsocketClientDeps, usage, tags, readHeapLimit },
+    { ...shared, tables, random: random.fork('rpc'), codec, ...rsocketClientDeps, usage, tags },
     options.rpc,
     // Passing a list of middleware, even an empty one, turns on the propagation of request contexts.
     options.context || options.middleware.length > 0 ? options.middleware : undefined,
@@ -334,7 +333,7 @@ function createLinks(
       ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),
       linksMax: options.linksMax,
       accountKey: (account: string) => options.access.keyOf(account),
-      accountPayloadMaxBytes: shareOfHeap('accountPayload', environment.readHeap?.().limitBytes ?? 0),
+      accountPayloadMaxBytes: accountPayloadBytesMax,
       ...versionsOf(environment),
       checkCertificate: options.tls === undefined ? undefined : certificateCheck(options.tls.mutual),
     }),

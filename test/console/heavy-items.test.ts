@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { call, defineService, stream } from '../../src/cluster/rpc/contract.ts';
+import { defineService, stream } from '../../src/cluster/rpc/contract.ts';
 import { openConsole } from '../../src/console/open-console.ts';
-import { base64ToBytes, bytesToBase64 } from '../../src/base/base64.ts';
+import { bytesToBase64 } from '../../src/base/base64.ts';
 import { CancelSource } from '../../src/base/cancel.ts';
 import { readField } from '../../src/base/errors.ts';
 import { textToBytes } from '../../src/base/text.ts';
@@ -63,27 +63,11 @@ async function start() {
     await cluster.pass(200);
     return client;
   };
-  return { cluster, ask, watch, decode: mock.method(LayoutDecoder.prototype, 'decodeInSlices') };
+  return { cluster, ask, watch, decode: mock.method(LayoutDecoder.prototype, 'decode') };
 }
 
 describe('large items for the readers of a login @slow', () => {
   afterEach(() => mock.restoreAll());
-
-  it('are serialized in slices for a viewer, who is notified of the events that arrived meanwhile', async () => {
-    const { cluster, watch } = await start();
-    const { events, gone } = await watch('live?topic=/seen');
-    const wave = Array.from({ length: 70_000 }, () => 1);
-    for (const value of [wave, 'too soon']) cluster.node('a').bus.publish('/seen', value);
-    await cluster.pass(1500);
-    cluster.node('a').bus.publish('/seen', 'later');
-    await cluster.pass(100);
-    gone.cancel();
-    const sent = events.map((text): unknown => JSON.parse(text.slice(text.indexOf('{'))));
-    assert.deepEqual(
-      sent.map((data) => readField(data, 'value') ?? data),
-      [wave, { count: 1 }, 'later'],
-    );
-  });
 
   for (const [path, body] of [
     ['relay', readAll],
@@ -127,33 +111,8 @@ describe('large items for the readers of a login @slow', () => {
     assert.deepEqual(outcomes, ['item', 'item', 'overloaded', 'item']);
   });
 
-  it('and very long responses are encoded without blocking other work', async () => {
-    const { cluster, ask } = await start();
-    const value = Array.from({ length: 40_000 }, (_, at) => ({ at }));
-    cluster
-      .node('a')
-      .rpc.register(defineService('long', { version: '1.0.0', methods: { get: call<unknown, unknown>() } }), {
-        get: async () => value,
-      });
-    const codec = createMsgpackCodec();
-    const packer: { pack(value: unknown): Uint8Array } = Object.getPrototypeOf(codec);
-    const [pack, stringify] = [mock.method(packer, 'pack'), mock.method(JSON, 'stringify')];
-    const read = async (path: string, body: object): Promise<unknown> => {
-      const answer = await cluster.settle(ask(path, body));
-      // A text would be encoded in one step.
-      assert.ok('body' in answer && answer.body instanceof Uint8Array);
-      return JSON.parse(sentToText(answer.body));
-    };
-    assert.deepEqual(await read('services/long/get', {}), value);
-    assert.ok(stringify.mock.calls.every(({ result = '' }) => result.length < 100_000));
-    const relayed = await read('relay', { service: 'long', method: 'get', input: bytesToBase64(codec.encode(1)) });
-    assert.deepEqual(codec.decode(base64ToBytes(String(readField(relayed, 'base64')))), value);
-    assert.ok(pack.mock.calls.every((made) => made.arguments[0] !== value));
-  });
-
   it('are decoded one by one while many readers hold chunks of small records', async () => {
-    const { cluster } = await start();
-    const decode = mock.method(LayoutDecoder.prototype, 'decode');
+    const { cluster, decode } = await start();
     const small = await cluster.settle(cluster.node('a').streams.define('small', {}));
     const values = Array.from({ length: 30 }, (_, at) => `${at}`.repeat(500));
     await cluster.settle(Promise.all(values.map((value) => small.append(value))));
@@ -168,27 +127,6 @@ describe('large items for the readers of a login @slow', () => {
     for (const value of values.slice(1)) assert.equal((await cluster.settle(third.events.next())).value?.value, value);
     await first.events.return?.();
     assert.equal((await open()).decoded, 30);
-  });
-
-  it('are decoded and serialized without blocking other work, and keep their order', async () => {
-    const { cluster, ask } = await start();
-    const mixed = await cluster.settle(cluster.node('a').streams.define('mixed', {}));
-    const values = [1, Array.from({ length: 9000 }, (_, at) => ({ at, on: true })), 2];
-    await cluster.settle(Promise.all(values.map((value) => mixed.append(value))));
-    const [decode, stringify] = [mock.method(LayoutDecoder.prototype, 'decode'), mock.method(JSON, 'stringify')];
-    const answer = await cluster.settle(ask('streams/mixed/events'));
-    const longest = Math.max(...stringify.mock.calls.map(({ result }) => result?.length ?? 0));
-    const body = 'body' in answer ? sentToText(answer.body) : '';
-    const rows: { event: { value: unknown } }[] = JSON.parse(body).rows;
-    assert.deepEqual(
-      rows.map(({ event }) => event.value),
-      values,
-    );
-    assert.deepEqual(
-      decode.mock.calls.map(({ result }) => result),
-      [1, 2],
-    );
-    assert.ok(longest < body.length / 3, `${longest} characters were written at once`);
   });
 
   it('of many readers of small records are decoded in several turns', async () => {

@@ -3,7 +3,8 @@ import { OutsiderErrors } from '../../src/base/outsider-errors.ts';
 import { mock } from 'node:test';
 import * as fc from 'fast-check';
 import { Caller } from '../../src/node/logins/caller.ts';
-import { LongMessages } from '../../src/console/clients/long-messages.ts';
+import { DeferredMessages } from '../../src/console/clients/deferred-messages.ts';
+import { EventMessages } from '../../src/console/clients/event-messages.ts';
 import { SocketConnection } from '../../src/console/clients/socket-connection.ts';
 import { SocketFrame } from '../../src/console/clients/socket-frame.ts';
 import type { ConsoleNode } from '../../src/console/console-node.ts';
@@ -11,12 +12,10 @@ import type { ConsoleRequest } from '../../src/console/http-message.ts';
 import { readField } from '../../src/base/errors.ts';
 import { silentLogger } from '../../src/base/logger.ts';
 import { textToBytes } from '../../src/base/text.ts';
-import { finishNow, type Sliced, SliceQueue } from '../../src/base/time/slices.ts';
 import { TurnBudget } from '../../src/base/time/turn-budget.ts';
 import { ClusterError, createLocalBus } from '../../src/index.ts';
 import type { Access } from '../../src/cluster/access/api.ts';
 import { tenantTurnsOf, turnDeliveriesMax } from '../../src/cluster/bus/tenant-turns.ts';
-import { setDecodedSize } from '../../src/io/codec/sliced-reader.ts';
 import { Simulator } from '../../src/testing/simulator.ts';
 import { fuzzRuns } from '../fuzz-runs.ts';
 import type { HeapReading } from '../../src/cluster/access/heap-guard.ts';
@@ -67,7 +66,8 @@ function open(unread = new UnreadBytes(Infinity)) {
     logger: silentLogger,
     usage: new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes }), watchHeap }),
     unsentBytes: unread,
-    longMessages: new LongMessages(clock),
+    deferredMessages: new DeferredMessages(clock),
+    eventMessages: new EventMessages(clock),
     loginBudget: new TurnBudget(clock, 100_000),
     streamItemBudget: new TurnBudget(clock, 65_536),
     patternBudget: new TurnBudget(clock, 9),
@@ -90,7 +90,7 @@ function open(unread = new UnreadBytes(Infinity)) {
     for (const message of messages) connection.onMessage(textToBytes(JSON.stringify(message)));
     await clock.runAsync(1);
   };
-  return { clock, bus, sent, login, socket, say, collect, connection, longMessages: parts.longMessages, parts };
+  return { clock, bus, sent, login, socket, say, collect, connection, deferredMessages: parts.deferredMessages, parts };
 }
 
 async function subscribed(unread?: UnreadBytes) {
@@ -120,11 +120,11 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('keeps the messages of a busy tenant in their order, and out of the queue of long ones', async () => {
-    const { bus, clock, connection, longMessages, parts, say, socket } = open();
+    const { bus, clock, connection, deferredMessages, parts, say, socket } = open();
     const caller = Object.assign((await parts.guard.findCaller()) ?? fail(), { tenant: 'acme' });
     parts.guard.findCaller = async () => caller;
     await say({ type: 'hello', id: 0 });
-    const [values, added] = [[] as unknown[], mock.method(longMessages, 'add')];
+    const [values, added] = [[] as unknown[], mock.method(deferredMessages, 'add')];
     const useUp = (): void => tenantTurnsOf(clock).count('acme', turnDeliveriesMax);
     bus.subscribe('/$tenant/acme/b', ({ value }) => {
       values.push(value);
@@ -213,13 +213,9 @@ describe('the connection of a WebSocket client', () => {
     }
   });
 
-  it('defers serializing a large event from another node, and keeps the order', async () => {
+  it('defers the message of a large event, and keeps the order', async () => {
     const { bus, sent, clock, connection } = await subscribed();
-    const long = (): unknown[] => {
-      const value = Array.from({ length: 20_000 }, () => 1);
-      setDecodedSize(value, 70_000);
-      return value;
-    };
+    const long = (): unknown[] => Array.from({ length: 30_000 }, () => 123_456_789);
     const values = [long(), 1, long(), long(), 2];
     for (const value of values) bus.publish('/a', value);
     deepEqual(sent, []);
@@ -236,33 +232,9 @@ describe('the connection of a WebSocket client', () => {
     );
   });
 
-  for (const topic of ['/a', '/b']) {
-    it(`serializes a large value again if it is changed and published on ${topic} during serialization`, async () => {
-      const { bus, sent, clock, say } = await subscribed();
-      await say({ type: 'subscribe', id: 2, topic: '/b' });
-      const value = { secret: 'the pin', readings: Array.from({ length: 100_000 }, () => 1) };
-      setDecodedSize(value, 100_000);
-      bus.publish('/a', value);
-      const turns = new SliceQueue(clock);
-      const again = Promise.all([turns.awaitTurn(), turns.awaitTurn(), turns.awaitTurn(), turns.awaitTurn()]).then(() =>
-        bus.publish(topic, Object.assign(value, { secret: 'hidden' })),
-      );
-      await Promise.all([again, clock.runAsync(1)]);
-      const values = sent.slice(1).map((message) => readField(readField(message, 'value'), 'value'));
-      deepEqual(
-        values.map((one) => readField(one, 'secret')),
-        ['the pin', 'hidden'],
-      );
-    });
-  }
-
-  it('reports a gap for a third large event, and serializes none of them in one step', async () => {
+  it('reports a gap for a large event while 16 MiB of others wait', async () => {
     const { bus, sent, clock } = await subscribed();
-    for (let count = 0; count < 3; count += 1) {
-      const value = Array.from({ length: 5 }, () => 'x'.repeat(900_000));
-      setDecodedSize(value, 4_500_000);
-      bus.publish('/a', value);
-    }
+    for (const letter of 'abc') bus.publish('/a', letter.repeat(2 ** 23));
     equal(sent.length, 0);
     await clock.runAsync(1);
     deepEqual(
@@ -330,31 +302,9 @@ describe('the connection of a WebSocket client', () => {
     );
   });
 
-  it('also defers serializing a large event from a client', async () => {
-    const { bus, sent, clock } = await subscribed();
-    const value = Array.from({ length: 50_000 }, (_, at) => at);
-    bus.publish('/a', finishNow(SocketFrame.read(JSON.stringify({ type: 'publish', id: 2, value }))).payload('value'));
-    equal(sent.length, 0);
-    await clock.runAsync(1);
-    deepEqual(readField(readField(sent[0], 'value'), 'value'), value);
-  });
-
-  it('serializes a very large response in slices', async () => {
-    const { bus, sent, say } = await subscribed();
-    const value = Array.from({ length: 70_000 }, (_, at) => at);
-    bus.respond('/long', () => ({ value }));
-    const stringify = mock.method(JSON, 'stringify');
-    await say({ type: 'request', id: 2, topic: '/long' }).finally(() => stringify.mock.restore());
-    deepEqual(readField(readField(sent[0], 'value'), 'value'), { value });
-    ok(stringify.mock.calls.every(({ result = '' }) => result.length < 100_000));
-  });
-
-  it('validates a large message while parsing it, and accepts values of the maximum depth', () => {
-    const read = (value: string): SocketFrame => finishNow(SocketFrame.read(`{"type":"x","id":1,"value":${value}}`));
+  it('validates a large message, and accepts values of the maximum depth', () => {
+    const read = (value: string): SocketFrame => new SocketFrame(`{"type":"x","id":1,"value":${value}}`);
     const fields = Array.from({ length: 8000 }, (_, at) => `"f${at}":1`).join();
-    const frame = read(`{${fields}}`);
-    Object.defineProperty(frame.value('value'), 'f1', { get: () => fail('it is read again'), enumerable: true });
-    equal(frame.payload('value'), frame.value('value'));
     throws(() => read(`{${fields},"__proto__":1}`).payload('value'), /refused/);
     const nested = (depth: number): string => `${'['.repeat(depth - 1)}{${fields}}${']'.repeat(depth - 1)}`;
     ok(read(nested(64)).payload('value'));
@@ -438,7 +388,7 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('ends when its user has more than 256 MiB queued, which leaves capacity for others and is released later', async () => {
-    const { socket, connection, clock, longMessages } = await subscribed();
+    const { socket, connection, clock, deferredMessages } = await subscribed();
     const mebibyte = new Uint8Array(2 ** 20);
     // Each also counts 4 KiB.
     for (let count = 0; count < 255; count += 1) connection.onMessage(mebibyte);
@@ -446,13 +396,10 @@ describe('the connection of a WebSocket client', () => {
     connection.onMessage(mebibyte);
     equal(socket.end, 'overloaded');
     const read: string[] = [];
-    function* note(user: string): Sliced<void> {
-      yield;
-      read.push(user);
-    }
-    longMessages.add('bob', 2 ** 21, note('bob'));
+    const note = (user: string) => (): void => void read.push(user);
+    deferredMessages.add('bob', 2 ** 21, note('bob'));
     await clock.runAsync(1);
-    longMessages.add('ann', 2 ** 27, note('ann'));
+    deferredMessages.add('ann', 2 ** 27, note('ann'));
     await clock.runAsync(1);
     deepEqual(read, ['bob', 'ann']);
   });
@@ -490,9 +437,7 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('keeps the digits of a long integer', () => {
-    const frame = finishNow(
-      SocketFrame.read('{"type":"publish","id":1,"value":[1874512345678901249,17,1000000000000000000]}'),
-    );
+    const frame = new SocketFrame('{"type":"publish","id":1,"value":[1874512345678901249,17,1000000000000000000]}');
     deepEqual(frame.payload('value'), ['1874512345678901249', 17, 1e18]);
   });
 

@@ -12,7 +12,6 @@ import { readField } from '../../src/base/errors.ts';
 import { isNodeName } from '../../src/base/ids.ts';
 import { exceedsStructureBytes } from '../../src/base/json-size.ts';
 import { bytesToText, textToBytes } from '../../src/base/text.ts';
-import { finishNow } from '../../src/base/time/slices.ts';
 import { blockBytesMax, findBlock } from '../../src/features/devices/network/coap/coap-options.ts';
 import { lineToMessage } from '../../src/features/devices/network/framing/topic-line.ts';
 import { readConnect } from '../../src/io/mqtt/machine/read-connect.ts';
@@ -139,7 +138,7 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
     const property = fc.property(fc.oneof(damaged(sample).map(bytesToText), fc.json()), (text) => {
       let frame: SocketFrame;
       try {
-        frame = finishNow(SocketFrame.read(text));
+        frame = new SocketFrame(text);
       } catch (error) {
         assert.equal(readField(error, 'code'), 'protocol');
         return;

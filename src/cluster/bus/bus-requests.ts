@@ -22,12 +22,7 @@ import { LocalResponseSink } from './local-response-sink.ts';
 import { OpenRequest, type RequestTarget } from './open-request.ts';
 import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from './responses.ts';
 import type { Outlet, RemoteResponder, RouteMember } from './outlet.ts';
-import {
-  checkRequestManyOptions,
-  checkRequestOptions,
-  packedOption,
-  type PackedPublishOptions,
-} from './publish-options.ts';
+import { checkRequestManyOptions, checkRequestOptions } from './publish-options.ts';
 import type { Responder } from './responder.ts';
 import type { SubscriptionFilter } from './subscription-filter.ts';
 import { toReceived } from '../../io/codec/data-codec.ts';
@@ -211,11 +206,7 @@ export class BusRequests {
     this.#openRequests.delete(openRequest);
   }
 
-  #findTargets(
-    topic: string,
-    value: unknown,
-    options: RequestManyOptions & PackedPublishOptions,
-  ): readonly RequestTarget[] {
+  #findTargets(topic: string, value: unknown, options: RequestManyOptions): readonly RequestTarget[] {
     const resolvedValue: unknown = typeof value === 'function' ? value() : value;
     const evaluated = this.#deps.checkValues ? toReceived(resolvedValue) : resolvedValue;
     const remote = this.#deps.outlet?.findResponders(topic) ?? [];
@@ -235,7 +226,7 @@ export class BusRequests {
     remote: readonly RemoteResponder[],
     topic: string,
     evaluated: unknown,
-    options: RequestManyOptions & PackedPublishOptions,
+    options: RequestManyOptions,
   ): readonly RequestTarget[] {
     const { self, outlet, origin, checkValues } = this.#deps;
     const key = options.key ?? topic;
@@ -247,10 +238,8 @@ export class BusRequests {
       groups: groupsByNode.get(self.name) ?? [],
       key,
     });
-    // The value in encoded form, if the caller already has that.
-    const packed = options[packedOption];
     const timeoutMs = options.timeoutMs ?? requestTimeoutMs;
-    const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined, packed });
+    const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined });
     const targets: RequestTarget[] = localResponders
       .filter((responder) => servesTopic(responder, topic))
       .map((responder) => ({
@@ -260,7 +249,7 @@ export class BusRequests {
     for (const responder of remote) {
       const groups = groupsByNode.get(responder.node) ?? [];
       if (outlet === undefined || (responder.plain === 0 && groups.length === 0)) continue;
-      const request = { topic, value: evaluated, packed, headers, timeoutMs, groups, plain: responder.plain > 0, key };
+      const request = { topic, value: evaluated, headers, timeoutMs, groups, plain: responder.plain > 0, key };
       targets.push(toTarget(outlet, responder, request));
     }
     return targets;

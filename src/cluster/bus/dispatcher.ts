@@ -10,17 +10,15 @@ import { emptyReceipt } from './delivery-plan.ts';
 import { noHeaders, OwnEvent, SharedEvent, type EventMetadata } from './event.ts';
 import { checkHeaderStrings } from './event-options.ts';
 import type { GroupElection, MatchedEvent } from './group-election.ts';
-import type { BusHooks } from './hooks.ts';
 import type { LocalDelivery } from './local-delivery.ts';
 import type { ConfirmListener, EventCopy, Outlet, Route, SendResult, Winners } from './outlet.ts';
-import { findPackedOption, noOptions } from './publish-options.ts';
+import { noOptions } from './publish-options.ts';
 
 export interface DispatcherDeps {
   readonly clock: Clock;
   readonly self: NodeId;
   readonly delivery: LocalDelivery;
   readonly outlet: Outlet | undefined;
-  readonly hooks: BusHooks;
   readonly election: GroupElection;
 }
 
@@ -148,13 +146,12 @@ export class Dispatcher {
       source: this.#deps.self.name,
       expiresAt: ttlMs === undefined ? undefined : after(this.#deps.clock.now(), ttlMs),
       mark,
-      packed: findPackedOption(options, this.#deps.hooks),
     };
   }
 
   /** Queues copies for the nodes of `route`, if there is one, and for those of the chosen group members. */
   #send(event: UnroutedEvent, value: unknown, route: Route | undefined, winners: Winners | undefined): SendResult {
-    const { outlet, hooks } = this.#deps;
+    const { outlet } = this.#deps;
     if (outlet === undefined) return nothingSent;
     const { topic, broadcast, options, mark } = event;
     return outlet.send({
@@ -162,7 +159,6 @@ export class Dispatcher {
       topic,
       broadcast,
       value,
-      packed: findPackedOption(options, hooks),
       headers: mark === undefined ? (options.headers ?? noHeaders) : { [bypassHeader]: mark, ...options.headers },
       key: options.key,
       ttlMs: options.ttlMs,

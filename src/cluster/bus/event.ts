@@ -1,9 +1,6 @@
 /**
  * The two classes behind the `BusEvent` that a handler gets. A `SharedEvent` is created once per event and node. An
  * `OwnEvent` is the variant for one subscription that decodes the value or has captures, such as `{id}` in its pattern.
- *
- * An event may carry its value in *packed* form too, as MessagePack bytes, so that a handler that stores or forwards it
- * need not encode it again.
  */
 import type { MonotonicMs } from '../../base/clock.ts';
 import { readCaptures, type TopicPattern } from '../../base/topic.ts';
@@ -28,7 +25,6 @@ export class SharedEvent implements BusEvent {
    */
   readonly hasReservedSpace: boolean;
   readonly #bypassHeaderValue: string | undefined;
-  #packed: Uint8Array | undefined;
 
   constructor(topic: string, value: unknown, metadata: EventMetadata) {
     this.topic = topic;
@@ -38,18 +34,6 @@ export class SharedEvent implements BusEvent {
     this.expiresAt = metadata.expiresAt;
     this.hasReservedSpace = metadata.isPromised === true;
     this.#bypassHeaderValue = metadata.mark;
-    this.#packed = metadata.packed;
-  }
-
-  /** Returns the value as MessagePack bytes, if the publisher supplied them or the event arrived in that form. */
-  static findPacked(event: BusEvent): Uint8Array | undefined {
-    return #packed in event ? event.#packed : OwnEvent.findPacked(event);
-  }
-
-  /** Discards the encoded value of an event whose value may have changed. */
-  static forgetPacked(event: BusEvent): void {
-    if (#packed in event) event.#packed = undefined;
-    else OwnEvent.forgetPacked(event);
   }
 
   /**
@@ -70,7 +54,6 @@ export interface EventMetadata {
   readonly isPromised?: boolean;
   /** The value of the internal bypass header, which lists the ids of the subscriptions to skip. See `isBypassing`. */
   readonly mark?: string | undefined;
-  readonly packed?: Uint8Array | undefined;
 }
 
 /**
@@ -83,7 +66,6 @@ export class OwnEvent implements BusEvent {
   readonly source: string;
   readonly #expiresAt: MonotonicMs | undefined;
   readonly #patterns: readonly TopicPattern[];
-  #packed: Uint8Array | undefined;
   #captures: Readonly<Record<string, string>> | undefined;
 
   constructor(event: SharedEvent, value: unknown, patterns: readonly TopicPattern[]) {
@@ -93,23 +75,12 @@ export class OwnEvent implements BusEvent {
     this.source = event.source;
     this.#expiresAt = event.expiresAt;
     this.#patterns = patterns;
-    this.#packed = value === event.value ? SharedEvent.findPacked(event) : undefined;
   }
 
   /** Returns the expiry time of a `SharedEvent` or an `OwnEvent`. */
   static findExpiry(event: BusEvent): MonotonicMs | undefined {
     if (event instanceof SharedEvent) return event.expiresAt;
     return #expiresAt in event ? event.#expiresAt : undefined;
-  }
-
-  /** Returns the encoded value of an `OwnEvent`, if it has one. */
-  static findPacked(event: BusEvent): Uint8Array | undefined {
-    return #packed in event ? event.#packed : undefined;
-  }
-
-  /** Discards the encoded value of an `OwnEvent` whose value may have changed. */
-  static forgetPacked(event: BusEvent): void {
-    if (#packed in event) event.#packed = undefined;
   }
 
   get captures(): Readonly<Record<string, string>> {

@@ -1,6 +1,5 @@
 import { ClusterError } from '../../base/errors.ts';
 import type { BusEvent, EventHandler, PublishOptions } from './api.ts';
-import { SharedEvent } from './event.ts';
 import { isThenable } from '../../base/thenable.ts';
 
 /** An event before it is routed. */
@@ -52,8 +51,6 @@ export function assertAllowed(hooks: BusHooks, request: AccessRequest): void {
 export function hookHandler({ onDeliver }: BusHooks, handler: EventHandler, id: string): EventHandler {
   if (onDeliver === undefined) return handler;
   return (event) => {
-    // The hook may change the value in place, which would make its cached encoding stale.
-    SharedEvent.forgetPacked(event);
     const changed = assertSynchronous('onDeliver', onDeliver(event, id));
     return changed === undefined ? undefined : handler(changed);
   };

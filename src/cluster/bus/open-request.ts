@@ -1,7 +1,6 @@
 import type { CancelToken } from '../../base/cancel.ts';
 import { after, type Clock } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { takePackedPart } from '../../io/codec/packed-parts.ts';
 import type { BusEvent } from './api.ts';
 import { SharedEvent } from './event.ts';
 import type { ResponseSink, ResponseSource } from './responses.ts';
@@ -175,8 +174,7 @@ export class OpenRequest {
     return {
       onResponse: (value, headers) => {
         if (this.#hasEnded) return;
-        // `packed` is the value in encoded form, if the responder has already produced it.
-        const metadata = { headers, source: node, expiresAt: undefined, packed: takePackedPart(value) };
+        const metadata = { headers, source: node, expiresAt: undefined };
         this.#responses.push({ event: new SharedEvent(this.#options.topic, value, metadata), targetIndex: index });
         this.#restartStallTimer();
         this.#wakeUp();

@@ -147,8 +147,6 @@ export interface Outgoing {
   /** True when the topic is a pattern, which receivers compare with the patterns of their subscriptions. */
   readonly broadcast: boolean;
   readonly value: unknown;
-  /** The value as MessagePack bytes, if the publisher already had them, so that it need not be encoded again. */
-  readonly packed?: Uint8Array | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly key: string | undefined;
   readonly ttlMs: number | undefined;

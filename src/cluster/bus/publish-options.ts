@@ -4,26 +4,10 @@ import { checkNumber, checkOptionNames, checkWord, optionError } from '../../bas
 import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.ts';
 import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.ts';
 import { checkEventOptions, eventOptionNames } from './event-options.ts';
-import type { BusHooks } from './hooks.ts';
 import type { PublishFromOptions } from './publish-from.ts';
 
 /** The default options. The shortcuts of the publisher compare by identity. */
 export const noOptions: PublishOptions = Object.freeze({});
-
-/**
- * Internal option of `publish` and `request`: the value already encoded as MessagePack by `packInSlices`. These bytes
- * are then sent to other nodes and stored in streams, so that a large value is not encoded again.
- */
-export const packedOption: unique symbol = Symbol('packed value');
-
-export interface PackedPublishOptions extends PublishOptions {
-  readonly [packedOption]?: Uint8Array | undefined;
-}
-
-/** Returns the bytes of `packedOption`, unless a hook may have changed the value. */
-export function findPackedOption(options: PackedPublishOptions, hooks: BusHooks): Uint8Array | undefined {
-  return hooks.onPublish === undefined ? options[packedOption] : undefined;
-}
 
 /**
  * Validates the options of an event that is published on this node, so that receivers accept whatever it sends. Throws

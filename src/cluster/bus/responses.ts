@@ -9,8 +9,6 @@ import type { ClusterError } from '../../base/errors.ts';
 export interface BusRequest {
   readonly topic: string;
   readonly value: unknown;
-  /** The value as MessagePack bytes, if the requester already had them, so that it need not be encoded again. */
-  readonly packed?: Uint8Array | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
   /** Groups in which the target node was chosen to respond. */

@@ -6,7 +6,6 @@ export function toForeignCodec(codec: Codec): Codec {
   return {
     name: codec.name,
     encode: (value) => (value === undefined ? emptyBytes : codec.encode(value)),
-    ...(codec.encodeInSlices && { encodeInSlices: codec.encodeInSlices.bind(codec) }),
     decode: (bytes) => (bytes.length === 0 ? undefined : codec.decode(bytes)),
   };
 }

@@ -1,10 +1,8 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { PayloadView } from '../../base/payload-view.ts';
-import type { Sliced } from '../../base/time/slices.ts';
-import { shareOfHeap } from '../../base/heap-table.ts';
+import { partsBytesMax } from '../../base/limits.ts';
 import { type Codec, type LaneCodec, type LaneDecoder, type LaneEncoder, lentBytesMax } from '../../io/codec/api.ts';
 import { isSelfContained } from '../../io/codec/msgpack-forms.ts';
-import { packAroundPart } from '../../io/codec/packed-parts.ts';
 import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.ts';
 import { sharedBytesMax } from './byte-block.ts';
 import { flagDefinitions } from './call-metadata.ts';
@@ -26,14 +24,12 @@ export class LinkCodecs {
   readonly #fullEncoder: LaneEncoder | undefined;
   /** Encoder without optional capabilities, shared by all other links. */
   readonly #basicEncoder: LaneEncoder | undefined;
-  readonly #readHeapLimit: (() => number) | undefined;
   readonly #byLink = new WeakMap<Link, LinkCodec>();
   /** The last link that `codecFor` was called with. Its codec is cached in `#lastCodec`. */
   #lastLink: Link | undefined;
   #lastCodec: Codec | undefined;
 
-  constructor(codec: Codec, readHeapLimit?: () => number) {
-    this.#readHeapLimit = readHeapLimit;
+  constructor(codec: Codec) {
     this.#codec = codec;
     this.#dictionaryCodec = isLaneCodec(codec) ? codec : undefined;
     this.#fullEncoder = this.#dictionaryCodec?.createEncoder(new Set(this.#dictionaryCodec.capabilities));
@@ -66,10 +62,8 @@ export class LinkCodecs {
     if (existing !== undefined) return existing;
     const readsAll = dictionaryCodec.capabilities.every((capability) => link.peer.capabilities.has(capability));
     const encoder = (readsAll ? this.#fullEncoder : this.#basicEncoder) ?? dictionaryCodec.createEncoder(new Set());
-    // A peer that logged in with an account is not fully trusted, so a value that it sends may take only a fraction of
-    // the heap when decoded.
-    const heapBytesMax =
-      link.peer.account === undefined ? undefined : shareOfHeap('decodedValue', this.#readHeapLimit?.() ?? 0);
+    // A peer that logged in with an account is not fully trusted, so the parts of its values are limited.
+    const heapBytesMax = link.peer.account === undefined ? undefined : partsBytesMax;
     const codec = new LinkCodec(link, dictionaryCodec, encoder, heapBytesMax);
     this.#byLink.set(link, codec);
     return codec;
@@ -126,9 +120,6 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   #encode(value: unknown, usesReusedBuffer: boolean): Uint8Array {
-    // Some internal messages contain a part that is already encoded, whose bytes are reused.
-    const packed = packAroundPart(value);
-    if (packed !== undefined) return packed;
     if (this.#failures >= failuresMax) return this.#dictionaryCodec.encode(value);
     const encoder = this.#encoder;
     const bytes =
@@ -153,11 +144,6 @@ export class LinkCodec implements Codec, StreamSink {
     const isView = value instanceof Uint8Array && value.length < value.buffer.byteLength;
     // `slice` of a Buffer would not copy.
     return isView ? Uint8Array.prototype.slice.call(value) : value;
-  }
-
-  *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
-    const work = this.#decoder.decodeInSlices?.(bytes);
-    return work === undefined ? this.decode(bytes) : yield* work;
   }
 
   /**

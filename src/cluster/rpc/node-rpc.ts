@@ -106,8 +106,6 @@ export interface NodeRpcDeps {
   readonly findServerEnd?: CallingContext['findCloseReason'];
   /** Tags that every instance of this node has, beside its own. @defaultValue none */
   readonly tags?: Readonly<Record<string, string>>;
-  /** Returns the heap limit of the process in bytes. A decoded value from an account may take only a fraction of it. */
-  readonly readHeapLimit?: () => number;
   readonly metrics: Metrics;
   readonly logger: Logger;
 }
@@ -203,7 +201,7 @@ export class NodeRpc implements RpcManager, Startable {
       serverErrors: new ServerErrorLog(clock, logger),
     };
     const { foreignCodecs, accounts, forwardsClients } = deps;
-    const values = new LinkCodecs(codec, deps.readHeapLimit);
+    const values = new LinkCodecs(codec);
     const forward: RpcServerDeps['findForwarder'] = (route) => findForwarder(this.#clients, route, deps.usage);
     const forClients = { foreignCodecs, accounts, forwardsClients, findForwarder: forward };
     this.#server = new RpcServer(

@@ -7,13 +7,12 @@ import type { Logger } from '../../base/logger.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { bytesToText, textToBytes } from '../../base/text.ts';
 import { every } from '../../base/time/every.ts';
-import { finishNow, type Sliced } from '../../base/time/slices.ts';
 import type { Caller } from '../../node/logins/caller.ts';
 import { EarlyLogin } from '../../node/logins/logins.ts';
 import type { RequestGuard } from '../access/request-guard.ts';
 import { errorToBody } from '../../host/operations/live.ts';
 import type { ConsoleRequest } from '../http-message.ts';
-import { type LongMessages, shortMessageBytesMax } from './long-messages.ts';
+import { type DeferredMessages, shortMessageBytesMax } from './deferred-messages.ts';
 import { SocketFrame } from './socket-frame.ts';
 import { SocketOutbox, type SocketMessage } from './socket-outbox.ts';
 import { countExpansions, type SessionParts, SocketSession } from './socket-session.ts';
@@ -37,13 +36,13 @@ export interface ClientSocket {
 /** Dependencies that all connections share. */
 export interface ConnectionParts extends Pick<
   SessionParts,
-  'node' | 'operations' | 'audit' | 'droppedCounter' | 'streamItemBudget'
+  'node' | 'operations' | 'audit' | 'droppedCounter' | 'streamItemBudget' | 'eventMessages'
 > {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly usage: Usage;
   readonly unsentBytes: UnreadBytes;
-  readonly longMessages: LongMessages;
+  readonly deferredMessages: DeferredMessages;
   /**
    * Limits the bytes of first (login) messages that are processed per turn of the event loop. Hundreds can arrive in
    * one turn.
@@ -119,7 +118,7 @@ export class SocketConnection {
   /** True from when the session finds the connection full until the output has drained to half of the limit. */
   #wasFull = false;
   /**
-   * Number of messages in `longMessages`: a long or costly one, and those that followed it. The socket is paused while
+   * Number of messages in `deferredMessages`: a long or costly one, and those that followed it. The socket is paused while
    * there are any.
    */
   #deferredCount = 0;
@@ -212,7 +211,7 @@ export class SocketConnection {
       if (this.#session === undefined && text.length > helloLengthMax) {
         throw new ClusterError('too-large', `the first message has more than ${helloLengthMax} characters`);
       }
-      const frame = finishNow(SocketFrame.read(text));
+      const frame = new SocketFrame(text);
       if (this.#caller !== undefined && !this.#chargeExpansions(frame)) this.#defer(this.#caller, bytes);
       else if (this.#session !== undefined) this.#session.handle(frame);
       else if (frame.type === 'hello' && this.#phase === 'new') {
@@ -232,7 +231,7 @@ export class SocketConnection {
   }
 
   #defer({ name }: Caller, bytes: Uint8Array): void {
-    this.#parts.longMessages.add(name, bytes.length, this.#handleDeferred(bytes));
+    this.#parts.deferredMessages.add(name, bytes.length, () => this.#handleDeferred(bytes));
     this.#deferredCount += 1;
     this.#socket.pause();
   }
@@ -261,11 +260,9 @@ export class SocketConnection {
     this.#resumeIfDrained();
   }
 
-  *#handleDeferred(bytes: Uint8Array): Sliced<void> {
+  #handleDeferred(bytes: Uint8Array): void {
     try {
-      const frame = this.#phase === 'ended' ? undefined : yield* SocketFrame.read(bytesToText(bytes));
-      yield;
-      if (frame !== undefined && this.#phase !== 'ended') this.#session?.handle(frame);
+      if (this.#phase !== 'ended') this.#session?.handle(new SocketFrame(bytesToText(bytes)));
     } catch (error) {
       this.end(error);
     }
@@ -347,7 +344,6 @@ export class SocketConnection {
       send: (message) => this.#send(message),
       sendEvent: (subscription, afterId) => this.#sendEvent(subscription, afterId),
       sendLater: (text, fallback) => this.#outbox.sendLater(text, toJson(fallback)),
-      longValues: this.#parts.longMessages.values,
       isFull: () => (this.#wasFull ||= this.#isOutputClosed || this.#countUnsentBytes() > this.#findFullBytes()),
       canQueueLongMessage: () => this.#canQueueLongEvent(),
     });
@@ -379,7 +375,7 @@ export class SocketConnection {
       this.#terminate();
       return;
     }
-    this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
+    this.#outbox.send(typeof message === 'string' ? message : toJson(message));
     this.updateUnsentBytes();
   }
 

@@ -1,16 +1,12 @@
-import { type DataError, isData } from '../../base/data.ts';
+import { findDataError } from '../../base/data.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import { checkInteger, findStringMapError, secretOptionError } from '../../base/option-checks.ts';
 import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../base/json-size.ts';
-import { losesDigits } from '../../base/parse-json.ts';
-import { findDataErrorInSlices, parseExactJsonInSlices, type ChunkVisitor } from '../../base/sliced-json.ts';
+import { losesDigits, parseExactJson } from '../../base/parse-json.ts';
 import { textToBytes } from '../../base/text.ts';
-import type { Sliced } from '../../base/time/slices.ts';
-import { prepareLongValue } from './long-values.ts';
 
 /** The fields of a message that can hold arbitrary values. */
 type DataName = 'value' | 'input';
-type DataErrors = Readonly<Partial<Record<DataName, DataError | undefined>>>;
 
 const formatMessage = 'send a JSON object with a string "type" and an integer "id"';
 
@@ -35,41 +31,17 @@ export class SocketFrame {
   readonly id: number;
   readonly #fields: unknown;
   readonly #text: string;
-  /** For each field that holds arbitrary data: why it cannot be sent to another node, if so. */
-  readonly #errors: DataErrors;
 
-  /**
-   * Parses a message in time slices. Throws `protocol` or `too-large`, which ends the connection, because an error
-   * response would need the id.
-   */
-  static *read(text: string): Sliced<SocketFrame> {
+  /** Throws `protocol` or `too-large`, which ends the connection, because an error response would need the id. */
+  constructor(text: string) {
     // Dense JSON has so many objects and arrays that parsing it would need too much memory.
     if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
-    let fields: unknown;
-    // The text is parsed in chunks, and each chunk is checked for values that cannot be sent to another node. Only if
-    // one fails the check are the data fields searched for the exact error.
-    const validation = { areData: true };
-    const onChunk: ChunkVisitor = (chunk, depth) => void (validation.areData &&= isData(chunk, depth));
     try {
-      fields = yield* parseExactJsonInSlices(text, undefined, onChunk, losesDigits);
+      this.#fields = parseExactJson(text, undefined, losesDigits);
     } catch (cause) {
       throw new ClusterError('protocol', formatMessage, { cause });
     }
-    if (validation.areData) {
-      yield* prepareLongValue(fields, text);
-      return new SocketFrame(text, fields, {});
-    }
-    const valueError = yield* findDataErrorInSlices(readField(fields, 'value'));
-    return new SocketFrame(text, fields, {
-      value: valueError,
-      input: yield* findDataErrorInSlices(readField(fields, 'input')),
-    });
-  }
-
-  private constructor(text: string, fields: unknown, errors: DataErrors) {
-    this.#errors = errors;
     this.#text = text;
-    this.#fields = fields;
     const [type, id] = [this.value('type'), this.value('id')];
     if (typeof type !== 'string' || !Number.isSafeInteger(id)) throw new ClusterError('protocol', formatMessage);
     this.type = type;
@@ -107,7 +79,7 @@ export class SocketFrame {
    */
   payload(name: DataName): unknown {
     const value = this.value(name);
-    const error = this.#errors[name];
+    const error = findDataError(value);
     if (error !== undefined) throw new ClusterError('invalid-value', error.why, { ran: false });
     return value;
   }

@@ -9,7 +9,8 @@ import { toRequest } from '../http-listener.ts';
 import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.ts';
 import { patternsMax } from '../../cluster/access/pattern-size.ts';
 import { TurnBudget } from '../../base/time/turn-budget.ts';
-import { LongMessages } from './long-messages.ts';
+import { DeferredMessages } from './deferred-messages.ts';
+import { EventMessages } from './event-messages.ts';
 import { type ConnectionParts, SocketConnection } from './socket-connection.ts';
 import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../io/transport/unauthenticated-limit.ts';
 import { ReadTimeSlice } from '../../io/transport/read-time-slice.ts';
@@ -20,7 +21,7 @@ import { consoleMetrics } from '../console-metrics.ts';
 
 export interface SocketParts extends Omit<
   ConnectionParts,
-  'droppedCounter' | 'longMessages' | 'loginBudget' | 'streamItemBudget' | 'patternBudget'
+  'droppedCounter' | 'deferredMessages' | 'eventMessages' | 'loginBudget' | 'streamItemBudget' | 'patternBudget'
 > {
   readonly metrics: Metrics;
   readonly port: Pick<ConsolePort, 'findClient'>;
@@ -58,7 +59,8 @@ export class SocketListener {
     const { metrics } = parts;
     this.#parts = {
       ...parts,
-      longMessages: new LongMessages(parts.clock),
+      deferredMessages: new DeferredMessages(parts.clock),
+      eventMessages: new EventMessages(parts.clock),
       // Budgets per turn of the event loop, shared by all clients: expanded subscription patterns, bytes of login
       // messages, and characters of stream items.
       patternBudget: new TurnBudget(parts.clock, patternsMax),

@@ -1,7 +1,6 @@
 import type { TurnBudget } from '../../base/time/turn-budget.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { writeResponseToSend, writeJsonToSend } from '../../io/codec/json-writer.ts';
 import { optionError, withoutUndefined } from '../../base/option-checks.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { normalizeTopic } from '../../base/topic.ts';
@@ -10,7 +9,7 @@ import type { Counter } from '../../io/metrics/api.ts';
 import type { AuditLog } from '../../host/audit-log.ts';
 import type { Caller } from '../../node/logins/caller.ts';
 import { errorToBody } from '../../host/operations/live.ts';
-import { type LongValues, noCapacity, toEventAffixes } from './long-values.ts';
+import { type EventMessages, longJsonLength, toEventAffixes } from './event-messages.ts';
 import { findOperationCall, type OperationCallParts } from './operation-calls.ts';
 import { allowCall, type AllowedCall } from './service-calls.ts';
 import type { SocketFrame } from './socket-frame.ts';
@@ -33,7 +32,7 @@ export interface SessionParts extends OperationCallParts {
   readonly connectionUsage: Holding;
   /** Returns the user, as of the latest login check. */
   readonly caller: () => Caller;
-  /** Sends a message, given as an object or as its JSON (a string or UTF-8 bytes). */
+  /** Sends a message, given as an object or as its JSON. */
   readonly send: (message: object | string) => void;
   /** Sends an event to the subscription `id`. `jsonAfterId` is the cached JSON of the message after its `id` field. */
   readonly sendEvent: (id: number, jsonAfterId: string) => void;
@@ -42,8 +41,7 @@ export interface SessionParts extends OperationCallParts {
    * the promise rejects, or if the connection ends first.
    */
   readonly sendLater: (text: Promise<Uint8Array>, fallback: object) => void;
-  /** Serializes long event values without blocking the event loop, and caches the JSON of events for all clients. */
-  readonly longValues: LongValues;
+  readonly eventMessages: EventMessages;
   /**
    * Limits the characters of JSON that the items of all streaming calls produce per turn of the event loop. `isFull`
    * alone would not keep a turn short, because many streams may have items ready, and each socket accepts a million
@@ -142,9 +140,7 @@ export class SocketSession {
     let auditResult = 'done';
     try {
       const value = await this.#run(frame, operation);
-      const written = end.cancelled ? '' : writeResponseToSend(this.#parts.clock, { type: 'result', id, value });
-      const json = typeof written === 'string' ? written : await written;
-      if (!end.cancelled) send(json);
+      if (!end.cancelled) send({ type: 'result', id, value });
       if (type === 'subscribe') return;
     } catch (cause) {
       const error = errorToBody(this.#parts.node.rpc.outsiderErrors.hide(cause));
@@ -222,13 +218,11 @@ export class SocketSession {
   }
 
   async #stream(frame: SocketFrame, operation: Operation): Promise<void> {
-    const { send, isFull, caller, clock, streamItemBudget: streamItems } = this.#parts;
+    const { send, isFull, caller, streamItemBudget: streamItems } = this.#parts;
     const { end } = operation;
     const call = this.#authorizeCall(frame, operation);
     for await (const value of call.items(end)) {
-      // Serialize before checking the capacity, because the socket may fill up in the meantime.
-      const written = writeJsonToSend(clock, { type: 'item', id: frame.id, value });
-      const json = typeof written === 'string' ? written : await written;
+      const json = toJson({ type: 'item', id: frame.id, value });
       const cost = Math.max(json.length, itemCostMin);
       if (!streamItems.take(cost)) await streamItems.runLater(cost, () => undefined);
       while (!end.cancelled && (operation.credit === 0 || isFull())) {
@@ -287,40 +281,32 @@ export class SocketSession {
   }
 
   #sendEvent(id: number, event: BusEvent, subscriptionKey: object): void {
-    const jsonAfterId = this.#parts.longValues.shortEventCache.find(event);
+    const jsonAfterId = this.#parts.eventMessages.shortEventCache.find(event);
     if (jsonAfterId === undefined) this.#serializeAndSendEvent(id, event, subscriptionKey);
     else this.#parts.sendEvent(id, jsonAfterId);
   }
 
-  /**
-   * Sends an event whose whole message is not in the cache. `json` is one of these:
-   * - a string: the JSON of the event's value, which another subscription has already serialized
-   * - a promise of the whole message, if the value is long
-   * - `noCapacity`, if too many long values are being serialized, so that the client misses the event
-   * - `undefined`, if the value must be serialized here
-   */
+  /** Sends an event whose whole message is not in the cache. Another subscription may have serialized its value. */
   #serializeAndSendEvent(id: number, event: BusEvent, subscriptionKey: object): void {
-    const { send, sendLater, longValues, canQueueLongMessage: hasCapacity, droppedCounter: dropped } = this.#parts;
-    const json =
-      longValues.jsonCache.find(event, subscriptionKey) ?? longValues.write(event, subscriptionKey, id, hasCapacity);
-    if (json === noCapacity) {
-      this.#recordGap(id, 1);
-      return;
-    }
+    const { send, sendLater, eventMessages, canQueueLongMessage, droppedCounter } = this.#parts;
+    let json = eventMessages.jsonCache.find(event, subscriptionKey);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
-      longValues.shortEventCache.store(event, text);
-      longValues.jsonCache.store(event, subscriptionKey, text, () => toEventAffixes(id, event));
-      send(text);
+      eventMessages.shortEventCache.store(event, text);
+      json = eventMessages.jsonCache.store(event, subscriptionKey, text, () => toEventAffixes(id, event));
+      if (json === undefined || json.length <= longJsonLength) {
+        send(text);
+        return;
+      }
+    }
+    const affixes = toEventAffixes(id, event);
+    if (json.length <= longJsonLength) {
+      send(affixes[0] + json + affixes[1]);
       return;
     }
-    if (typeof json !== 'string') {
-      json.catch(() => dropped.add(1));
-      sendLater(json, { type: 'gap', id, count: 1 });
-      return;
-    }
-    const [before, after] = toEventAffixes(id, event);
-    send(before + json + after);
+    const message = eventMessages.buildLater(json, affixes, canQueueLongMessage);
+    message.catch(() => droppedCounter.add(1));
+    sendLater(message, { type: 'gap', id, count: 1 });
   }
 
   /** Records that a subscription has missed `count` events, or an unknown number if it is `undefined`. */

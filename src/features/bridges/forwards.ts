@@ -3,8 +3,10 @@ import { metaHeader } from '../../cluster/rpc/context-meta.ts';
 import { toHeapBytes, estimateMutableBytes } from '../../base/heap-bytes.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { textInto, textToBytes, utf8Length } from '../../base/text.ts';
-import type { Sliced } from '../../base/time/slices.ts';
+import { type Sliced, SliceQueue } from '../../base/time/slices.ts';
 import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../base/topic.ts';
+import type { Clock } from '../../base/clock.ts';
+import { perClock } from '../../base/time/per-clock.ts';
 import {
   backHeader,
   fromHeader,
@@ -27,13 +29,13 @@ import {
 } from './machine/past-forwards.ts';
 import { findRouteAfterEdit, hasSameWhere } from './machine/route-traits.ts';
 import type { WindowItem } from './machine/send-window.ts';
-import { findShortJson, toJsonBytesInSlices } from '../../io/codec/json-writer.ts';
 import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.ts';
 import type { BridgeMessage } from './api/bridge.ts';
 import type { BusEvent } from '../../cluster/bus/api.ts';
 import { traceTopicHeader } from '../../io/metrics/tracing.ts';
 import type { StreamEvent } from '../../state/streams/api.ts';
-import { decodeInSlices, type Forward } from './file/read-routes.ts';
+import type { Forward } from './file/read-routes.ts';
+import type { Expression } from './file/field-kinds.ts';
 
 type StringMap = BusEvent['headers'];
 
@@ -118,8 +120,8 @@ export class Forwards {
 
   /**
    * Maps a record to a message. `origin` is the id of this bridge in the headers that detect loops. Throws if the
-   * mapping fails, if the record's forward is gone, or if the record does not meet its condition. For a large value,
-   * returns a generator that builds the message with pauses, and can throw too.
+   * mapping fails, if the record's forward is gone, or if the record does not meet its condition. If the forward's
+   * expression must read a large value, returns a generator that evaluates it with pauses, and can throw too.
    */
   toMessage(record: StreamEvent, origin: string): BridgeMessage | Sliced<BridgeMessage> {
     const mark = this.#readMark(record);
@@ -136,12 +138,13 @@ export class Forwards {
     // current time, because it could now reject the record only for having waited.
     const needsWhereCheck = isWhereNew || (mark.isInferred === true && !forward.isWhereTimeDependent);
     const mapping = { record, match, id, origin, needsWhereCheck };
-    if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
     const message = beginMessage(mapping, decodeValue(forward, record.value));
-    if (forward.value !== undefined) message.value = forward.value(message.event);
-    const payload = findShortPayload(selectPayloadValue(mapping, message));
-    if (payload === undefined) return addLongPayload(message);
-    message.payload = payload;
+    if (forward.value !== undefined) {
+      if (isLongToMap(record.value)) return mapInSlices(message, forward.value);
+      message.value = forward.value(message.event);
+    }
+    // Bytes that were only decoded for a condition are sent unchanged.
+    message.payload = toPayload(forward.value === undefined ? record.value : message.value);
     return message;
   }
 
@@ -289,10 +292,7 @@ type MessageDraft = { -readonly [Name in keyof BridgeMessage]: BridgeMessage[Nam
 
 const noPayload = new Uint8Array(0);
 
-/**
- * Maximum heap size of a string or bytes that is decoded and mapped synchronously. Parsing this much JSON takes about
- * 10 ms. Larger values are processed in slices.
- */
+/** Maximum heap size of a string or bytes whose expression is evaluated without pauses. */
 const syncEncodedBytesMax = 524_288;
 /**
  * Maximum heap size of an already decoded value that is mapped synchronously. A decoded value usually takes many times
@@ -301,8 +301,7 @@ const syncEncodedBytesMax = 524_288;
  */
 const syncDecodedBytesMax = 4 * syncEncodedBytesMax;
 
-function isLongToMap(forward: Forward, value: unknown): boolean {
-  if (forward.value === undefined && (forward.decode === undefined || !(value instanceof Uint8Array))) return false;
+function isLongToMap(value: unknown): boolean {
   const isEncoded = typeof value === 'string' || value instanceof Uint8Array;
   const bytesMax = isEncoded ? syncEncodedBytesMax : syncDecodedBytesMax;
   return estimateMutableBytes(value, bytesMax, true) > bytesMax;
@@ -330,30 +329,14 @@ function beginMessage(
   return { id, sequence, timeMs, route, topic, key: record.key ?? key, value, payload: noPayload, headers, event };
 }
 
-/** Returns the value to encode as the payload. Bytes that were only decoded for a condition are sent unchanged. */
-function selectPayloadValue({ record, match }: Mapping, { value }: BridgeMessage): unknown {
-  return match.forward.value === undefined ? record.value : value;
+function* mapInSlices(message: BridgeMessage, expression: Expression): Sliced<BridgeMessage> {
+  const value = yield* expression.inSlices(message.event);
+  yield;
+  return { ...message, value, payload: toPayload(value) };
 }
 
-function* mapInSlices(mapping: Mapping): Sliced<BridgeMessage> {
-  const { record, match } = mapping;
-  const { forward } = match;
-  const message = beginMessage(mapping, yield* decodeInSlices(forward, record.value));
-  if (forward.value !== undefined) message.value = yield* forward.value.inSlices(message.event);
-  yield;
-  const payload = findShortPayload(selectPayloadValue(mapping, message));
-  if (payload === undefined) return yield* addLongPayload(message);
-  yield;
-  return { ...message, payload };
-}
-
-/** Encodes a large value as JSON in slices. */
-function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
-  const payload = yield* toJsonBytesInSlices(message.value);
-  // Pause before the caller runs `estimateRetainedBytes`, which traverses the whole value.
-  yield;
-  return { ...message, payload };
-}
+/** Returns the queue in which the bridges of a node evaluate their expressions on large values, one at a time. */
+export const mappingQueueOf: (clock: Clock) => SliceQueue = perClock((clock) => new SliceQueue(clock));
 
 function addressOf(match: Match, event: BusEvent, origin: string): Address {
   const { forward, address } = match;
@@ -390,13 +373,10 @@ function haveSameEntries(left: StringMap, right: StringMap): boolean {
   return true;
 }
 
-/** Encodes a value synchronously, or returns `undefined` if its JSON is too long for that. */
-function findShortPayload(value: unknown): Uint8Array | undefined {
+function toPayload(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value;
   if (value === undefined) return new Uint8Array(0);
-  if (typeof value === 'string') return stringToPayload(value);
-  const json = findShortJson(value);
-  return json === undefined ? undefined : stringToPayload(json);
+  return stringToPayload(typeof value === 'string' ? value : toJson(value));
 }
 
 function stringToPayload(text: string): Uint8Array {

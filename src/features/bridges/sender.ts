@@ -14,8 +14,7 @@ import type { RunningBridgeDeps, QueueLeader, Receipt } from './bridge-parts.ts'
 import type { DeadLetters } from './dead-letters.ts';
 import type { BridgeFile } from './file/read-bridge.ts';
 import { toHeapBytes } from '../../base/heap-bytes.ts';
-import { findCodecQueue } from '../../io/codec/codec-queue.ts';
-import { estimateRetainedBytes, Forwards, type Outgoing } from './forwards.ts';
+import { estimateRetainedBytes, Forwards, type Outgoing, mappingQueueOf } from './forwards.ts';
 import type { ServerLinks } from './server-links.ts';
 
 export interface SenderDeps extends RunningBridgeDeps {
@@ -187,13 +186,13 @@ export class Sender {
     // The queue may reach its limit and drop the record in the meantime.
     const isNeeded = (): boolean => !this.#isStopped && record.sequence >= this.window.expectedSequence;
     try {
-      const message = await findCodecQueue(clock).run(mapping);
+      const message = await mappingQueueOf(clock).run(mapping);
       if (isNeeded()) this.#add(clock.now(), record, message);
     } catch (error) {
       if (isNeeded()) this.#addUnmappable(clock.now(), record, error);
     }
     // Sending copies the payload, so it gets its own time slice.
-    await findCodecQueue(clock).awaitTurn();
+    await mappingQueueOf(clock).awaitTurn();
     return !this.#isStopped;
   }
 

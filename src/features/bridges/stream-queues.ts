@@ -111,9 +111,8 @@ function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStre
         const entries: (StreamEvent | StreamGap)[] = [];
         const add = (entry: StreamEvent | StreamGap): void => void entries.push(entry);
         for (const slice of batchesToSlices(chunk.batches)) {
-          // Large records are decoded ahead in time slices, so that they do not block the event loop.
-          const decoding = readingCapacity?.prepareLarge(reader, slice, () => isOpen);
-          if (decoding !== undefined) await decoding;
+          const wait = readingCapacity?.waitIfLarge(slice);
+          if (wait !== undefined) await wait;
           if (!isOpen) return undefined;
           for (const batch of slice) reader.read(batch, add, add);
         }

@@ -6,12 +6,11 @@
 import type { CancelToken } from '../../base/cancel.ts';
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/time/waiting.ts';
-import { findCodecQueue } from '../../io/codec/codec-queue.ts';
 import type { StreamEvent } from '../../state/streams/api.ts';
 import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.ts';
 import type { RunningBridgeDeps, FoundRetained, QueueLeader } from './bridge-parts.ts';
 import type { BridgeFile } from './file/read-bridge.ts';
-import { Forwards } from './forwards.ts';
+import { Forwards, mappingQueueOf } from './forwards.ts';
 import type { Progress, SendProgress } from './machine/progress.ts';
 
 /**
@@ -139,7 +138,7 @@ async function findMessage(clock: Clock, forwards: Forwards, record: StreamEvent
     // The origin only affects the headers for loop detection, so it can be empty. A large value is mapped in time
     // slices.
     const message = forwards.toMessage(record, '');
-    return 'payload' in message ? message : await findCodecQueue(clock).run(message);
+    return 'payload' in message ? message : await mappingQueueOf(clock).run(message);
   } catch {
     // The sender will hit the same error, and create a dead letter.
     return undefined;

@@ -28,10 +28,17 @@ import { awaitedHandler, type SinkOptions } from '../../cluster/bus/bypass.ts';
 import type { DurablePublisher, KeepOutcome } from '../../state/sinks/api.ts';
 import type { ClientReports } from './client-reports.ts';
 import type { Outcome } from './cluster/outcome.ts';
-import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.ts';
+import {
+  eventToMessage,
+  intakeGroup,
+  messageToOptions,
+  withMessageId,
+  withPublisher,
+  hasTooManyBytes,
+} from './api/event-message.ts';
 import { ClientFilterSubscription } from './interest.ts';
-import { type ConversionResult, WaitingEvents, withoutQueue } from './waiting-events.ts';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.ts';
+import { isFromOtherCluster } from '../../cluster/access/system-names.ts';
 
 export interface BusRoutesDeps {
   readonly bus: BusApi;
@@ -72,8 +79,6 @@ export class BusRoutes {
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router(() => void (this.revision += 1));
   readonly #clientSubscription: ClientFilterSubscription;
-  /** Events whose values take long to encode as payloads, and the events that are queued behind them. */
-  readonly #conversionQueue: WaitingEvents;
   /**
    * Adds and removes the filters of large sessions in time slices. Both use one queue, so that removals cannot pile up.
    */
@@ -103,18 +108,16 @@ export class BusRoutes {
   constructor(deps: BusRoutesDeps) {
     this.#deps = deps;
     this.#slices = new SliceQueue(deps.clock);
-    this.#conversionQueue = new WaitingEvents(deps);
     this.#clientSubscription = new ClientFilterSubscription(deps, (event) => this.#onEvent(event));
   }
 
   /** Starts the intake. Its group is `local-first`, so a program on a node with a broker always uses that broker. */
   start(): void {
-    // If an event cannot be converted to a message, `#onIntake` resolves with the error. The normal handler does not
+    // If an event cannot be converted to a message, `#onIntake` returns the error. The normal handler does not
     // throw it, because the bus would log every such error. Only `awaitedHandler` does: the bus calls that variant when
     // the publisher waits for the result, and so can be told.
-    const awaited: SinkOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
-    this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => this.#onIntake(event), {
-      ...withoutQueue,
+    const awaited: SinkOptions = { [awaitedHandler]: (event) => throwRefusal(this.#onIntake(event)) };
+    this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => void this.#onIntake(event), {
       ...awaited,
       id: intakeGroup,
       group: { name: intakeGroup, strategy: 'local-first' },
@@ -301,17 +304,8 @@ export class BusRoutes {
     this.#clientSubscription.delete(filter);
   }
 
-  /**
-   * Resolves when the events that are now waiting have been converted to messages. Returns `undefined` if there are
-   * none.
-   */
-  whenConverted(): Promise<void> | undefined {
-    return this.#conversionQueue.whenDrained();
-  }
-
   stop(): void {
     this.#isStopped = true;
-    this.#conversionQueue.stop();
     this.#clientSubscription.stop();
     this.#intake?.stop();
   }
@@ -394,24 +388,19 @@ export class BusRoutes {
     }
   }
 
-  /** Delivers a bus event to the local clients. Returns a promise only if the event has to wait for its conversion. */
-  #onEvent(event: BusEvent): ConversionResult | undefined {
+  /** Delivers a bus event to the local clients. */
+  #onEvent(event: BusEvent): void {
     const now = this.#deps.clock.now();
     const id = event.headers['mqtt-id'];
     const ownMessage = this.#findOwnMessage(event);
     if (ownMessage !== undefined) {
       this.#route(ownMessage, id, now);
-      return undefined;
+      return;
     }
     const topic = this.#findTopic(event);
-    if (topic === undefined || findRecipient(topic, this.#deps.p2p) !== undefined) return undefined;
-    if (this.#conversionQueue.mustWait(event)) return this.#routeLater(event, topic, id);
-    this.#route(eventToMessage(event, topic, now), id, now);
-    return undefined;
-  }
-
-  #routeLater(event: BusEvent, topic: string, id: string | undefined): ConversionResult {
-    return this.#conversionQueue.add(event, topic, (message) => this.#route(message, id, this.#deps.clock.now()));
+    if (topic === undefined || findRecipient(topic, this.#deps.p2p) !== undefined) return;
+    // The intake reports the refusal.
+    if (!isTooLarge(event)) this.#route(eventToMessage(event, topic, now), id, now);
   }
 
   #route(message: Message, id: string | undefined, now: MonotonicMs): void {
@@ -421,13 +410,16 @@ export class BusRoutes {
     if (message === this.#publishing) this.#receiverCorrection += reached - 1;
   }
 
-  #onIntake(event: BusEvent): ConversionResult | undefined {
+  #onIntake(event: BusEvent): ClusterError | undefined {
     const { clock, reports, onProgramMessage } = this.#deps;
     const topic = this.#findTopic(event);
     if (topic === undefined) {
       reports.add('messagesRefused', '', 'the topic of a program is not an MQTT topic', event.topic);
-    } else if (this.#conversionQueue.mustWait(event)) return this.#conversionQueue.add(event, topic, onProgramMessage);
-    else onProgramMessage(eventToMessage(event, topic, clock.now()));
+    } else if (isTooLarge(event)) {
+      const why = 'an object of an edge has too many bytes for JSON: publish the bytes themselves';
+      reports.add('messagesRefused', '', why, event.topic);
+      return new ClusterError('too-large', why);
+    } else onProgramMessage(eventToMessage(event, topic, clock.now()));
     return undefined;
   }
 
@@ -505,6 +497,10 @@ const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
  * cannot respond.
  */
 const announceMsMax = 100;
+
+function isTooLarge(event: BusEvent): boolean {
+  return isFromOtherCluster(event) && hasTooManyBytes(event.value);
+}
 
 function throwRefusal(refusal: ClusterError | undefined): void {
   if (refusal !== undefined) throw refusal;

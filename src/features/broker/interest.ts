@@ -2,7 +2,6 @@ import type { BusApi, BusSubscription, EventHandler, RequestedPatterns } from '.
 import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
 import { topicLengthMax } from '../../base/limits.ts';
 import { atGrid } from '../../base/time/grid.ts';
-import { withoutQueue } from './waiting-events.ts';
 import { filterToPattern } from '../../io/mqtt/machine/topic-map.ts';
 
 /**
@@ -172,7 +171,7 @@ export class ClientFilterSubscription {
   #update(patterns: readonly string[]): void {
     if (patterns.length === 0) this.#unsubscribe();
     else if (this.#subscription === undefined) {
-      this.#subscription = this.#bus.subscribe(patterns, this.#handler, { ...withoutQueue, id: 'mqtt-broker' });
+      this.#subscription = this.#bus.subscribe(patterns, this.#handler, { id: 'mqtt-broker' });
       this.#exactPatterns = this.#bus.forwarding?.narrow(this.#subscription);
     } else this.#subscription.update(patterns);
   }

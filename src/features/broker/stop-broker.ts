@@ -15,9 +15,6 @@ export async function stopBroker(
 ): Promise<void> {
   const { clock } = context;
   const repliesUntilMs = Math.min(drainEndsAtMs, clock.now() + repliesMsMax);
-  // Wait until the bus events that are queued for the broker have been converted to MQTT messages, or refused.
-  const busDrained = busRoutes.whenConverted();
-  if (busDrained !== undefined) await busDrained;
   // Hand the sessions over before their clients reconnect to other brokers.
   if (cluster.peers.others.size > 0) await cluster.leave();
   await moveClients(cluster, clients, context, { mover, repliesUntilMs });

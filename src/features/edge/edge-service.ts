@@ -45,8 +45,6 @@ import { createEdgeQuotas, type EdgeQuotas } from './limits/edge-quotas.ts';
 import { usageOf } from '../../host/node-usage.ts';
 import type { Registry, RegistryState } from '../../state/registry/api.ts';
 import { registry } from '../../state/registry/feature.ts';
-import { type Preparation, withPreparation } from '../../cluster/rpc/serving/long-inputs.ts';
-import { preEncodeMessage } from './pack-message.ts';
 
 /** Maximum number of streams that one edge may offer. */
 const offeredMax = 10_000;
@@ -89,12 +87,6 @@ export function edgeHandlers(
   const callChannelClosers = new Map<string, () => void>();
   const receiveStates = receiveEdgeStates(host);
   const storeTransfer = createRecordIntake(host, streams, codec);
-  // The hub passes a value from an edge on to other nodes, edges and streams. Encoding a large one for each of them
-  // would block the event loop, so it is encoded once, in time slices, before its message is handled. That may use the
-  // record extension of MessagePack only if the codec accepts it, because decoding it needs code generation, which a
-  // node may forbid.
-  const allowsRecordExtension = codec.createEncoder(new Set()).takesPacked === true;
-  const preEncode: Preparation = (message) => preEncodeMessage(message, allowsRecordExtension);
   const hub = { host, directory, oldEdges: new OldEdges(host) };
   const uploadLimitsOf = createUploadLimitsFinder(host);
   return {
@@ -102,19 +94,19 @@ export function edgeHandlers(
       authorizeEdge(context);
       return planFor({ streams, paths, logger, concerns: health, compressor }, offered, context);
     },
-    live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(preEncode, (messages, context) => {
+    live: (messages, context) => {
       const edge = authorizeEdge(context).name;
       // The edge may open this channel because its previous connection has died without the hub noticing. Ask all hub
       // nodes to check their connections to this edge, so that they stop routing requests to a dead one.
       void announceCarrier(host, edge);
       return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, hub);
-    }),
-    calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(preEncode, (messages, context) => {
+    },
+    calls: (messages, context) => {
       const { caller: edge } = context;
       const principal = authorizeEdge(context);
       const quotas = quotasOf(context);
       return carryCalls(messages, { rpc, logger, edge, peer: edge, principal, quotas, running: callChannelClosers });
-    }),
+    },
     devices: (states, context) => receiveStates(states, authorizeEdge(context)),
     alarms: (messages, context) => serveAlarmChannel(host, messages, authorizeEdge(context)),
     position: ({ stream, log }, context) => {

@@ -18,9 +18,6 @@ import {
   withoutSystemHeaders,
 } from '../../cluster/access/system-names.ts';
 import type { EdgeQuotas } from './limits/edge-quotas.ts';
-import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.ts';
-import { SharedEvent } from '../../cluster/bus/event.ts';
-import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.ts';
 import type { OutboxEntry } from './outbox/outbox-messages.ts';
 import type { AdmittedEvent, OutboxReceiver } from './outbox/outbox-receiver.ts';
 import { edgeMetrics } from './edge-metrics.ts';
@@ -103,10 +100,6 @@ const requestTimeoutMaxMs = 60_000;
  * prevents loops. What a rule or bridge makes from it is a new message (`derivedHeader`), and those count their own
  * hops. What a rule makes that runs on both sides does not cross back (`bothSidesHeader`). The hub side also enforces
  * the edge's permissions and quotas.
- *
- * A large value may already have been encoded. To avoid encoding it again, its bytes travel beside it as a "packed
- * part": `withPackedPart` attaches them to a message, `takePackedPart` detaches them, `SharedEvent.findPacked` gets
- * them from a bus event, and `packedOption` passes them to the bus.
  */
 export class LiveLink {
   readonly #droppedCounter: Counter;
@@ -151,8 +144,7 @@ export class LiveLink {
       const pendingRequest = this.#pending.get(message.id);
       this.#pending.delete(message.id);
       if (message.kind !== 'answer') pendingRequest?.reject(refusalToError(message));
-      // Only the value is returned to the bus, so move the encoded bytes from the message to the value itself.
-      else pendingRequest?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
+      else pendingRequest?.resolve(message.value);
     }
   }
 
@@ -191,7 +183,7 @@ export class LiveLink {
       this.#droppedCounter.add(1);
       return;
     }
-    send(withPackedPart(this.#toMessage(topic, value, headers), value, SharedEvent.findPacked(event)));
+    send(this.#toMessage(topic, value, headers));
   }
 
   #toMessage(topic: string, value: unknown, headers: LiveHeaders, timeMs = Infinity): EventMessage {
@@ -214,13 +206,7 @@ export class LiveLink {
     const response = new Promise((resolve, reject) => this.#pending.set(id, { resolve, reject }));
     const unlisten = cancel.listen((reason) => this.#pending.get(id)?.reject(ClusterError.from(reason, 'cancelled')));
     const event = { topic: unprefixedTopic, value, headers, groups: groupsOf(topic).responding };
-    send(
-      withPackedPart(
-        { kind: 'request', id, timeoutMs: requestTimeoutMaxMs, event },
-        value,
-        SharedEvent.findPacked(request),
-      ),
-    );
+    send({ kind: 'request', id, timeoutMs: requestTimeoutMaxMs, event });
     try {
       return await response;
     } finally {
@@ -248,7 +234,6 @@ export class LiveLink {
   /** Checks an event from the other side against permissions and quotas, and returns it as this side publishes it. */
   #admit(event: LiveEvent): AdmittedEvent {
     const { topic, value, headers, groups } = event;
-    const encodedValue = takePackedPart(event);
     const { principal, quotas, groupsOf } = this.#parts;
     const normalizedTopic = normalizeTopic(topic);
     principal?.require('edge-publish', normalizedTopic);
@@ -257,11 +242,10 @@ export class LiveLink {
     const viaHeaders = this.#withVia(headers);
     const common = this.#commonRules.mayHaveAny ? this.#commonRules.toHeader(groupsOf(localTopic)) : '';
     if (common !== '') viaHeaders[bothSidesHeader] = common;
-    const options: PackedPublishOptions = {
+    const options = {
       headers: principal === undefined ? viaHeaders : addRetainerHeader(viaHeaders, principal),
       // The other side must not be able to keep an event from the rules, bridges and broker of this one.
       exceptGroups: groups.some(isPerClusterGroup) ? groups.filter((group) => !isPerClusterGroup(group)) : groups,
-      [packedOption]: encodedValue,
     };
     return { topic: localTopic, value, options };
   }
@@ -282,20 +266,11 @@ export class LiveLink {
             ? viaHeaders
             : addUserHeader(event.topic, viaHeaders, principal.name, principal.scope),
         exceptGroups: event.groups,
-        [packedOption]: takePackedPart(request),
       };
       const adaptation = this.#parts.adaptRequest?.(event.topic, event.value);
-      if (adaptation !== undefined) {
-        const { value: adaptedValue, adaptResponse } = await adaptation;
-        // The encoded bytes belong to the original value, so they must not be sent with the adapted one.
-        const optionsWithoutEncoding = { ...options, [packedOption]: undefined };
-        const { value, headers } = await bus.request(event.topic, adaptedValue, optionsWithoutEncoding);
-        send({ kind: 'answer', id, value: adaptResponse(value), headers });
-        return;
-      }
-      const response = await bus.request(event.topic, event.value, options);
-      const { value, headers } = response;
-      send(withPackedPart({ kind: 'answer', id, value, headers }, value, SharedEvent.findPacked(response)));
+      const adapted = adaptation === undefined ? undefined : await adaptation;
+      const { value, headers } = await bus.request(event.topic, (adapted ?? event).value, options);
+      send({ kind: 'answer', id, value: adapted === undefined ? value : adapted.adaptResponse(value), headers });
     } catch (error) {
       send(errorToRefusal(id, this.#parts.outsiderErrors?.hide(error) ?? error));
     } finally {

@@ -3,7 +3,7 @@ import { isLabelSelector } from '../../cluster/access/scope.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { LimitedLog } from '../../base/limited-log.ts';
 import { SliceQueue } from '../../base/time/slices.ts';
-import { shareOfHeap } from '../../base/heap-table.ts';
+import { partsBytesMax } from '../../base/limits.ts';
 import { healthOf } from '../../host/node-health.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { usageOf } from '../../host/node-usage.ts';
@@ -36,9 +36,9 @@ export function createRecordIntake(
   streams: NodeStreams,
   codec: LaneCodec,
 ): (transfer: Transfer, delivery: Delivery) => Promise<number> {
-  const { clock, readHeap } = host.environment;
-  const largeValueDecoder = codec.createDecoder(shareOfHeap('decodedValue', readHeap?.().limitBytes ?? 0));
-  // Each value is validated by decoding it. Large values get their own decoder, which has a heap limit.
+  const { clock } = host.environment;
+  const largeValueDecoder = codec.createDecoder(partsBytesMax);
+  // Each value is validated by decoding it. Large values get their own decoder, which limits their parts.
   const decoders = { short: streams.parts.decoder, long: largeValueDecoder };
   const slices = new SliceQueue(clock);
   const reportDropped = createDropReporter(host);
@@ -92,7 +92,7 @@ function createDropReporter(host: FeatureHost<object>): (screened: Screened, del
     if (unreadable.count === 0) return;
     counter.add(unreadable.count);
     const [count, topic] = [unreadable.count, unreadable.topic?.slice(0, 200)];
-    const remedy = 'let the edge record smaller values, or raise its quota or --max-old-space-size of the hub';
+    const remedy = 'let the edge record smaller values, or raise its quota';
     const fields = { edge, stream, count, topic, why: unreadableReason, todo: remedy };
     log.warn('records of an edge were left out, because this hub cannot decode them or they are too large', fields);
     const message = `a record on ${topic} was left out: ${unreadableReason}`;

@@ -19,10 +19,7 @@ import {
   writeRecordHead,
 } from '../../state/streams/api/engine.ts';
 
-/**
- * Largest value that is decoded in one step. Larger ones are decoded in time slices and under a heap limit. Smaller
- * ones cannot reach that limit.
- */
+/** Largest value that is decoded without a limit on its parts, which it is too short to reach. */
 const smallValueBytesMax = 65_536;
 /**
  * Maximum size of a batch, as a log itself would write it. Larger ones are split, because a reader handles a whole
@@ -146,7 +143,7 @@ class RecordFilter {
       // events, readers report a gap and never decode the value. So the value needs no check.
       if (head === undefined || head.missed !== undefined) continue;
       try {
-        if (valueEnd - valueStart > smallValueBytesMax) yield* this.#decodeLarge(cursor.value);
+        if (valueEnd - valueStart > smallValueBytesMax) this.#decodeLarge(cursor.value);
         else this.#decoders.short.decode(bytes, valueStart, valueEnd);
       } catch (error) {
         (errors ??= new Map()).set(cursor.sequence, withoutCode(errorText(error)));
@@ -157,14 +154,12 @@ class RecordFilter {
     return errors;
   }
 
-  *#decodeLarge(bytes: Uint8Array): Sliced<unknown> {
+  #decodeLarge(bytes: Uint8Array): unknown {
     const { short, long } = this.#decoders;
     // A value that begins with `sharedByte` has an encoding that is valid only between nodes. The decoder for large
     // values would accept it, but the readers of the stream cannot. So use their decoder, which throws at the first
     // byte.
-    if (bytes[0] === sharedByte) return short.decode(bytes, 0, bytes.length);
-    const work = long.decodeInSlices?.(bytes);
-    return work === undefined ? long.decode(bytes, 0, bytes.length) : yield* work;
+    return (bytes[0] === sharedByte ? short : long).decode(bytes, 0, bytes.length);
   }
 
   /** Whether all records are allowed and have no system headers. Most batches are clean, and need not be copied. */

@@ -1,7 +1,6 @@
 import { CancelSource } from '../../base/cancel.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { RpcApi } from '../../cluster/rpc/api.ts';
-import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.ts';
 import type { CallMessage, CallRequest } from './call-message.ts';
 import { errorToRefusal } from './refusal.ts';
 import { viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.ts';
@@ -92,7 +91,6 @@ export class ServedCalls {
 
   async #run(request: CallRequest, running: RunningCall): Promise<void> {
     const { id, service, method, input, headers, timeoutMs, credit } = request;
-    const encodedInput = takePackedPart(request);
     const { rpc, send, isForEdge, edge, quotas } = this.#parts;
     const options = {
       headers: isForEdge ? withEdge(withoutSystemHeaders(headers, 'edge'), edge) : headers,
@@ -101,12 +99,7 @@ export class ServedCalls {
       cancel: running.cancel,
     };
     if (credit === 0) {
-      const response = rpc.invoke(service, method, withPackedPart(input, input, encodedInput), options);
-      // A large input comes with its encoded bytes, which were attached to it above so that a call to another node need
-      // not encode it again. Such a call has been sent by now. If the handler is on this node, it has not run yet, and
-      // may modify the input, which would make the bytes stale. So detach them here.
-      takePackedPart(input);
-      send({ kind: 'answer', id, value: await response });
+      send({ kind: 'answer', id, value: await rpc.invoke(service, method, input, options) });
       return;
     }
     for await (const value of rpc.invokeStream(service, method, input, options)) {

@@ -23,7 +23,6 @@ import type { OperationRequest, RelayRequest } from '../../host/operations/opera
 import { defineOperation } from '../../host/operations/operation.ts';
 import { unchanged } from '../../host/operations/tenant-call.ts';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
-import { finishSoon } from '../../io/codec/codec-queue.ts';
 import type { HistoryCompleteness, HistoryPage, HistoryPoint, HistorySelection, HistoryWrittenPoint } from './api.ts';
 import { infoToLine, printQueryResult, printEntries, printPoints } from './commands/print-history.ts';
 import { readingLimits } from './intake/reading-limits.ts';
@@ -42,7 +41,7 @@ import {
   withAllowedKinds,
   withLongIntegers,
 } from './operation-inputs.ts';
-import { type HistoryRow, listRowsInSlices } from './query/result-rows.ts';
+import { type HistoryRow, resultToRows } from './query/result-rows.ts';
 import {
   listOfTenant,
   removeOfTenant,
@@ -87,7 +86,7 @@ export const operations = [
     handleHttp: async (input, request): Promise<HistoryCompleteness & { readonly rows: readonly HistoryRow[] }> => {
       const result = await queryInScope(request, wires.query, { ...toQuery(input), valuesMax: rowValuesMax });
       const { completeUntilMs, notes } = result;
-      const rows = await finishSoon(request.clock, listRowsInSlices(result));
+      const rows = [...resultToRows(result)];
       return { rows, completeUntilMs, ...(notes && { notes }) };
     },
     commands: ['readings query'],

@@ -6,6 +6,7 @@ import { onAbort } from '../../base/abort-listener.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/time/waiting.ts';
+import { bytesToText, textToBytes } from '../../base/text.ts';
 import type { SendEvents } from '../../host/operations/live.ts';
 import { joinBytes } from '../../io/storage/machine/record-cursor.ts';
 import type { EventChunk } from './wires.ts';
@@ -18,12 +19,12 @@ const slowClientPauseMs = 20;
 
 /** Runs a response on the node of its session, and yields its events until it ends or `signal` is aborted. */
 export async function* responseToChunks(run: SendEvents, signal: AbortSignal): AsyncGenerator<EventChunk, void> {
-  const queue: (string | Uint8Array)[] = [];
+  const queue: string[] = [];
   const disconnected = new CancelSource();
   const state = { queuedBytes: 0, hasEnded: false };
   let wake: (() => void) | undefined;
   const wait = (resolve: () => void): void => void (wake = resolve);
-  const send = (event: string | Uint8Array): boolean => {
+  const send = (event: string): boolean => {
     if (state.queuedBytes > queuedBytesMax) return false;
     state.queuedBytes += event.length;
     queue.push(event);
@@ -39,7 +40,7 @@ export async function* responseToChunks(run: SendEvents, signal: AbortSignal): A
     while (!state.hasEnded || queue.length > 0) {
       if (queue.length === 0) await new Promise<void>(wait);
       for (const event of queue.splice(0)) {
-        yield* typeof event === 'string' ? [event] : bytesToChunks(event);
+        yield* event.length <= chunkBytesMax ? [event] : bytesToChunks(textToBytes(event));
         state.queuedBytes -= event.length;
       }
     }
@@ -72,7 +73,7 @@ export async function writeChunks(
       parts.push(chunk.bytes);
       if (!chunk.isLast) continue;
     }
-    const event = typeof chunk === 'string' ? chunk : joinBytes(parts.splice(0));
+    const event = typeof chunk === 'string' ? chunk : bytesToText(joinBytes(parts.splice(0)));
     while (!send(event)) {
       if (signal.aborted) return;
       await sleep(clock, slowClientPauseMs);

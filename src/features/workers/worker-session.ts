@@ -10,8 +10,7 @@ import { ClusterError, errorText } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { Alarm } from '../../base/time/alarm.ts';
 import { endsInTime, sleep } from '../../base/time/waiting.ts';
-import { errorToBody, type SendEvents, toMessage, toMessageAffixes } from '../../host/operations/live.ts';
-import { writeJsonToSend } from '../../io/codec/json-writer.ts';
+import { errorToBody, type SendEvents, toMessage } from '../../host/operations/live.ts';
 import type { Metrics } from '../../io/metrics/api.ts';
 import type { SettledTask, WorkTask } from './api.ts';
 import type { SettleEntry, Take } from './options.ts';
@@ -81,7 +80,7 @@ interface OpenTask extends Offer {
 }
 
 /** Writes to the worker's response. Returns false if that is not possible now. */
-type Send = (text: string | Uint8Array) => boolean;
+type Send = (text: string) => boolean;
 
 /**
  * Maximum number of tasks queued for a busy worker. Calls and events have no backpressure, so further ones are refused.
@@ -414,7 +413,7 @@ export class WorkerSession {
     const { value = null, ...rest } = task.task;
     const untilMs = clock.now() + this.#request.leaseMs;
     try {
-      const text = await writeJsonToSend(clock, { id: task.id, ...rest, value }, toMessageAffixes('task'));
+      const text = toMessage('task', { id: task.id, ...rest, value });
       const isDue = (): boolean => this.#send === send && (this.#waiting.has(task) || this.#leased.has(task.id));
       while (isDue()) {
         if (send(text)) {

@@ -3,7 +3,6 @@ import type { Clock } from '../../base/clock.ts';
 import { findDataError } from '../../base/data.ts';
 import { type ErrorMarks, isServerError } from '../../base/error-marks.ts';
 import { ClusterError, withoutCode } from '../../base/errors.ts';
-import { type JsonAffixes, writeJsonToSend } from '../../io/codec/json-writer.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { sleep } from '../../base/time/waiting.ts';
 
@@ -12,7 +11,7 @@ import { sleep } from '../../base/time/waiting.ts';
  * `hide` prepares an error for the client. The console passes it to every operation.
  */
 export type SendEvents = (
-  send: (text: string | Uint8Array) => boolean,
+  send: (text: string) => boolean,
   end: CancelToken,
   hide?: (error: unknown) => ClusterError,
 ) => Promise<void>;
@@ -44,8 +43,7 @@ const slowClientPauseMs = 20;
 export function liveItems<Item>(clock: Clock, open: (cancel: CancelToken) => AsyncIterable<Item>): Live<Item> {
   return new Live(async (send, end, hide) => {
     const write = async (name: string, data: unknown): Promise<void> => {
-      const written = writeJsonToSend(clock, data, toMessageAffixes(name));
-      const text = typeof written === 'string' ? written : await written;
+      const text = toMessage(name, data);
       while (!end.cancelled && !send(text)) {
         await sleep(clock, slowClientPauseMs);
       }
@@ -66,13 +64,7 @@ export function toMessage(name: string, data: unknown): string {
 
 /** Formats one server-sent event whose data is already JSON. */
 export function jsonToMessage(name: string, json: string): string {
-  const [before, after] = toMessageAffixes(name);
-  return before + json + after;
-}
-
-/** Returns the prefix and suffix around the JSON of a server-sent event. */
-export function toMessageAffixes(name: string): JsonAffixes {
-  return [`event: ${name}\ndata: `, '\n\n'];
+  return `event: ${name}\ndata: ${json}\n\n`;
 }
 
 type ErrorBody = Pick<ClusterError, 'code' | 'message' | 'details' | 'ran'> & Pick<ErrorMarks, 'blame'>;

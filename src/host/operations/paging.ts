@@ -1,5 +1,3 @@
-import type { Clock } from '../../base/clock.ts';
-import { writeJson } from '../../io/codec/json-writer.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { optional, nonNegativeInteger } from './inputs.ts';
 
@@ -44,17 +42,13 @@ const jsonByPage = new WeakMap<object, string>();
  * still counts its memory against a quota, and `findPageJson` returns the JSON of the page. When the byte limit is
  * reached, `hasMore` is true without a check, because that would read another large row.
  */
-export async function takeHeavyRows<Row>(
-  clock: Clock,
-  items: AsyncIterable<Row>,
-  requested?: number,
-): Promise<Rows<Row>> {
+export async function takeHeavyRows<Row>(items: AsyncIterable<Row>, requested?: number): Promise<Rows<Row>> {
   const [rows, jsonRows]: [Row[], string[]] = [[], []];
   let [bytes, hasMore] = [0, false];
   for await (const item of items) {
     hasMore = rows.length >= countRows(requested);
     if (hasMore) break;
-    const text = await writeJson(clock, item);
+    const text = toJson(item);
     rows.push(item);
     jsonRows.push(text);
     bytes += text.length;

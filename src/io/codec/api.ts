@@ -1,5 +1,4 @@
 import type { ByteWriter } from '../../base/bytes.ts';
-import type { Sliced } from '../../base/time/slices.ts';
 
 /**
  * Encodes values as bytes and decodes them. Values are data: plain objects, arrays, strings, numbers, bigints,
@@ -15,10 +14,6 @@ export interface Codec {
    * after the call, so it must copy any that it retains.
    */
   decode(bytes: Uint8Array): unknown;
-  /**
-   * Optional: like `encode`, but yields regularly, for a long value. The value MUST NOT change until it has finished.
-   */
-  encodeInSlices?(value: unknown): Sliced<Uint8Array>;
 }
 
 /**
@@ -58,11 +53,6 @@ export interface LaneEncoder {
   encodeInto?(value: unknown, writer: ByteWriter): void;
   /** Optional: like `encode`, but avoids a copy. The next call may overwrite a result of up to `lentBytesMax` bytes. */
   encodeLent?(value: unknown): Uint8Array;
-  /**
-   * Optional: true if the peers can also decode a value that the built-in MessagePack codec has encoded with its record
-   * extension. A lane may then send such bytes in place of the result of `encode`.
-   */
-  readonly takesPacked?: boolean;
 }
 
 /**
@@ -81,8 +71,4 @@ export interface LaneDecoder {
   define(bytes: Uint8Array): boolean;
   /** Decodes one value from `start` to `end`, under the same rules as `Codec.decode`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown;
-  /**
-   * Optional: like `decode`, but yields regularly, for a long value. The bytes MUST NOT change until it has finished.
-   */
-  decodeInSlices?(bytes: Uint8Array): Sliced<unknown>;
 }

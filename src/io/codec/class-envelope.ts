@@ -40,7 +40,7 @@ export function isEnvelopeAt(bytes: Uint8Array, start: number): boolean {
  * Returns the instance for an envelope whose data is already unwrapped. Any other set is returned unchanged. Throws
  * `invalid-value`.
  */
-export function unwrapSet(set: ReadonlySet<unknown>, onUnknown?: OnUnknownClass): unknown {
+function unwrapSet(set: ReadonlySet<unknown>, onUnknown?: OnUnknownClass): unknown {
   if (set.size !== 2) return set;
   const [first, content] = set;
   if (first !== envelopeTag || !Array.isArray(content) || typeof content[0] !== 'string') return set;

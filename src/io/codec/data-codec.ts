@@ -78,7 +78,7 @@ export function toPackable(value: unknown, check: CheckFieldLimits = checkFieldL
 }
 
 /** Whether a field name has more than `fieldsMax` bytes. */
-export function isNameTooLong(name: string): boolean {
+function isNameTooLong(name: string): boolean {
   return name.length > fieldsMax || (name.length > fieldsMax / 3 && textToBytes(name).length > fieldsMax);
 }
 

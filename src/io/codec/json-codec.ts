@@ -1,10 +1,8 @@
 import { ClusterError } from '../../base/errors.ts';
 import { findJsonError } from '../../base/json-data.ts';
 import { bytesToText, textToBytes } from '../../base/text.ts';
-import type { Sliced } from '../../base/time/slices.ts';
 import type { Codec } from './api.ts';
 import { dataError, malformed, toEncodable } from './data-codec.ts';
-import { toJsonBytesInSlices } from './json-writer.ts';
 import { losesDigits, parseExactJson } from '../../base/parse-json.ts';
 import { toJson } from '../../base/plain-json.ts';
 
@@ -39,15 +37,6 @@ export const foreignJsonCodec: Codec = {
       // The check costs less than the replacer of `toJson`.
       const text = findJsonError(value) === undefined ? JSON.stringify(value) : toJson(toEncodable(value));
       return textToBytes(text);
-    } catch (error) {
-      throw ClusterError.from(error, 'invalid-value');
-    }
-  },
-  *encodeInSlices(value: unknown): Sliced<Uint8Array> {
-    try {
-      const data = toEncodable(value);
-      yield;
-      return yield* toJsonBytesInSlices(data);
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }

@@ -1,6 +1,5 @@
 import type { ByteWriter } from '../../base/bytes.ts';
 import { ClusterError } from '../../base/errors.ts';
-import type { Sliced } from '../../base/time/slices.ts';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.ts';
 
 /**
@@ -78,12 +77,6 @@ class LayeredDecoder implements LaneDecoder {
   decode(bytes: Uint8Array, start: number, end: number): unknown {
     if (start >= end || bytes[start] !== layeredByte) return this.#base.decode(bytes, start, end);
     return decodeWith(this.#codec, bytes.subarray(start + 1, end));
-  }
-
-  /** Only values of the base codec are decoded in slices, because the chosen codec cannot yield. */
-  *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
-    const work = bytes[0] === layeredByte ? undefined : this.#base.decodeInSlices?.(bytes);
-    return work === undefined ? this.decode(bytes, 0, bytes.length) : yield* work;
   }
 }
 

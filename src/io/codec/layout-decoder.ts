@@ -1,15 +1,14 @@
 import { emptyBytes, retainedBytesMax } from '../../base/bytes.ts';
-import type { Sliced } from '../../base/time/slices.ts';
-import type { Codec, LaneCodec } from './api.ts';
+import type { Codec } from './api.ts';
 import { generate } from './generate.ts';
 import { LeafReader } from './leaf-reader.ts';
-import { isSelfContained, plainByte } from './msgpack-forms.ts';
+import { plainByte } from './msgpack-forms.ts';
 import { looksLikeBuffer, RawReader } from './raw-values.ts';
 
 /** Returns the value if the bytes match one specific layout, and otherwise `undefined`. */
 type LayoutReader = (reader: LeafReader) => unknown;
 
-type StoredCodec = Pick<Codec, 'decode'> & Partial<Pick<LaneCodec, 'createDecoder'>>;
+type StoredCodec = Pick<Codec, 'decode'>;
 
 const layoutsMax = 16;
 /**
@@ -67,12 +66,6 @@ export class LayoutDecoder {
     this.#misses += 1;
     if (this.#misses >= this.#missThreshold) this.#compileLayout(valueBytes);
     return value;
-  }
-
-  /** Like `decode`, but yields regularly if the codec supports that. */
-  *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
-    const work = isSelfContained(bytes) ? this.#codec.createDecoder?.().decodeInSlices?.(bytes) : undefined;
-    return work === undefined ? this.#codec.decode(bytes) : yield* work;
   }
 
   #compileLayout(bytes: Uint8Array): void {

@@ -1,13 +1,11 @@
 import { Packr } from 'msgpackr';
 import { countCheckedMaps, hasMap } from '../../base/data.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Sliced } from '../../base/time/slices.ts';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.ts';
 import { createUnknownClassWarning, type OnUnknownClass, unwrapInstances } from './class-envelope.ts';
 import { malformed, toPackable } from './data-codec.ts';
 import { canGenerate } from './generate.ts';
 import { gcTrigger } from './gc-trigger.ts';
-import { packKnown } from './known-bytes.ts';
 import {
   type ByteRange,
   commonOptions,
@@ -21,7 +19,6 @@ import {
 } from './msgpack-forms.ts';
 import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-lane.ts';
 import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.ts';
-import { packPlainInSlices } from './sliced-writer.ts';
 
 export interface MsgpackOptions {
   /**
@@ -88,23 +85,12 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   }
 
   encode(value: unknown): Uint8Array {
-    // A very large value that was recently decoded or encoded may still have its bytes in a cache.
-    const cached = packKnown(value);
-    if (cached !== undefined) return cached;
     // `toPackable` validates the value and converts its class instances. It also increments a global counter for each
     // `Map` that it meets. If the counter is unchanged, the value has no `Map`, and `this.pack` need not search it for
     // one.
     const mapCountBefore = countCheckedMaps();
     const data = toPackable(value);
     return countCheckedMaps() === mapCountBefore ? pack(this.#plain, data, plainByte) : this.pack(data);
-  }
-
-  *encodeInSlices(value: unknown): Sliced<Uint8Array> {
-    const cached = packKnown(value);
-    if (cached !== undefined) return cached;
-    const data = toPackable(value);
-    yield;
-    return (yield* packPlainInSlices(data))?.bytes ?? this.pack(data);
   }
 
   /** Encodes a value that is already known to be data. */

@@ -85,20 +85,6 @@ export function packInto(packr: Packr, value: unknown, form: number, writer: Byt
   writeBorrowed(packed, writer);
 }
 
-/** Like `packInto`, but without a form byte, for a part of a value. */
-export function packWithoutFormByte(packr: Packr, value: unknown, writer: ByteWriter): void {
-  writeBorrowed(packBorrowed(packr, value), writer);
-}
-
-/**
- * Appends a long value that is already encoded. It reserves a few more bytes for whatever the caller writes next, or
- * the writer would have to grow and copy the value again.
- */
-export function writePacked(packed: Uint8Array, writer: ByteWriter): void {
-  writer.open(packed.length + 16);
-  writer.bytes(packed);
-}
-
 /** Whether a value can be read without the definitions of a lane. */
 export function isSelfContained(bytes: Uint8Array): boolean {
   return bytes[0] === plainByte || bytes[0] === inlineByte;

@@ -10,12 +10,10 @@ import { ByteReader, ByteWriter, retainedBytesMax } from '../../base/bytes.ts';
 import { type CheckFieldLimits, isData } from '../../base/data.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { isWellFormed } from '../../base/text.ts';
-import type { Sliced } from '../../base/time/slices.ts';
 import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.ts';
 import { unwrapInstances } from './class-envelope.ts';
 import { checkFieldLimits, malformed, toPackable } from './data-codec.ts';
 import { gcTrigger } from './gc-trigger.ts';
-import { isHeavyString, packKnown } from './known-bytes.ts';
 import {
   type ByteRange,
   commonOptions,
@@ -27,7 +25,6 @@ import {
   sharedByte,
   toBufferRange,
   unpack,
-  writePacked,
 } from './msgpack-forms.ts';
 import {
   heapPerByteMax,
@@ -43,8 +40,6 @@ import { isByteArray, looksLikeByteArray, RawReader, writeByteArray } from './ra
 import { readShape, shapeMark, shapesMax } from './shape.ts';
 import { ShapeCache } from './shape-cache.ts';
 import { ShapeDecoder, TailReader } from './shape-decoder.ts';
-import { SlicedReader, tooManyParts } from './sliced-reader.ts';
-import { wasWide } from './wide-objects.ts';
 
 /**
  * The `LaneEncoder` of the built-in MessagePack codec. One instance serves all lanes to peers with the same
@@ -55,8 +50,7 @@ import { wasWide } from './wide-objects.ts';
  * - records that are already defined, written by `RecordWriter`;
  * - msgpackr itself, which also defines new records.
  *
- * Three kinds of value are written in a self-contained form instead: large values whose bytes are cached, very long
- * strings, and *wide* objects, which have thousands of fields.
+ * A *wide* object, which has more than a thousand fields, is written in a self-contained form instead.
  *
  * The definitions of shapes and records form one append-only sequence for all lanes. After each value,
  * `definitionsNeeded` is the number of definitions that a lane must have sent before it.
@@ -83,7 +77,6 @@ export class SharedEncoder implements LaneEncoder {
   /** Number of msgpackr's shared records that have been added to `#definitions`. */
   #definedRecordCount = 0;
   needed = 0;
-  readonly takesPacked = true;
 
   constructor(codec: MsgpackForms, hasShapes: boolean) {
     this.#codec = codec;
@@ -119,8 +112,6 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encode(value: unknown): Uint8Array {
-    const cached = this.#packLargeValue(value);
-    if (cached !== undefined) return cached;
     // Short values share a block, because allocating an array for each takes ten times as long.
     const block = this.#block ?? new ByteWriter(blockBytes);
     // A getter of the value may call this encoder again; it must not write to the same block.
@@ -133,11 +124,6 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encodeInto(value: unknown, writer: ByteWriter): void {
-    const cached = this.#packLargeValue(value);
-    if (cached !== undefined) {
-      writePacked(cached, writer);
-      return;
-    }
     if (this.#tryFastPaths(value, writer)) return;
     if (!isByteArray(value)) {
       this.#packInto(value, writer);
@@ -148,8 +134,6 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encodeLent(value: unknown): Uint8Array {
-    const cached = this.#packLargeValue(value);
-    if (cached !== undefined) return cached;
     const writer = this.#reusableBuffer ?? new ByteWriter(blockBytes);
     this.#reusableBuffer = undefined;
     writer.reset();
@@ -176,8 +160,7 @@ export class SharedEncoder implements LaneEncoder {
    * so when a getter reenters it, because those writers handle only one value at a time.
    */
   #tryFastPaths(value: unknown, writer: ByteWriter): boolean {
-    // Skip wide objects, because each attempt would list all their keys.
-    if (this.#isWriting || wasWide(value)) return false;
+    if (this.#isWriting) return false;
     this.#isWriting = true;
     try {
       if (this.#shapes?.write(value, writer) === true) {
@@ -193,17 +176,6 @@ export class SharedEncoder implements LaneEncoder {
     } finally {
       this.#isWriting = false;
     }
-  }
-
-  /**
-   * Encodes, in a self-contained form, a huge string or a large value whose bytes are in the cache of `known-bytes.ts`.
-   * Returns `undefined` for all other values. Such a string is then encoded only once, and its receiver can decode it
-   * in slices.
-   */
-  #packLargeValue(value: unknown): Uint8Array | undefined {
-    const cached = isHeavyString(value) ? this.#codec.encode(value) : packKnown(value);
-    if (cached !== undefined) this.needed = 0;
-    return cached;
   }
 
   #pack(value: unknown): Uint8Array {
@@ -340,42 +312,12 @@ export class SharedDecoder implements LaneDecoder {
   #decode(bytes: Uint8Array, start: number, end: number): unknown {
     const form = start < end ? bytes[start] : undefined;
     this.#heapBytesLeft = (end - start) * heapPerByteMax > this.#heapBytesMax ? this.#heapBytesMax : undefined;
-    if (form === compiledByte) return this.#decodeShape(bytes, start, end, this.#tail);
+    if (form === compiledByte) return this.#decodeShape(bytes, start, end);
     this.#chargeHeap(bytes, start, end);
     if (form !== sharedByte) return this.#decodeSelfContained(bytes, start, end, form);
     const value = this.#records.read(bytes, start + 1, end);
     if (value !== notRead) return value;
     return this.#unpack({ bytes, start: start + 1, end });
-  }
-
-  *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
-    if (bytes[0] === plainByte && looksLikeByteArray(bytes, 0, bytes.length)) {
-      return this.decode(bytes, 0, bytes.length);
-    }
-    const readLeaf = (range: ByteRange): unknown => this.#unpack(range);
-    const shared = this.#structures.slice(0, this.#recordSizes.length);
-    const { onUnknownClass } = this.#codec;
-    const reader = new SlicedReader({ shared, heapBytesMax: this.#heapBytesMax, readLeaf, onUnknownClass }, bytes);
-    if (bytes[0] !== compiledByte) return yield* reader.read(0, bytes.length);
-    // A shape is small, but the values in its tail may be large. The first pass locates them, they are decoded in
-    // slices, and the second pass inserts them.
-    const [valueRanges, stringRanges]: [ByteRange[], ByteRange[]] = [[], []];
-    const collectInto = (ranges: ByteRange[]) => (_bytes: Uint8Array, start: number, end: number) => {
-      ranges.push({ bytes, start, end });
-      return '';
-    };
-    this.#decodeShape(bytes, 0, bytes.length, new TailReader(collectInto(valueRanges), collectInto(stringRanges)));
-    const [values, strings]: [unknown[], string[]] = [[], []];
-    for (const { start, end } of valueRanges) {
-      if (bytes[start] === sharedByte) throw malformed(this.#codec.name, `it begins with ${sharedByte}`);
-      values.push(yield* reader.read(start, end));
-    }
-    for (const { start, end } of stringRanges) strings.push(yield* reader.readText(start, end));
-    const tail = new TailReader(
-      () => values.shift(),
-      () => strings.shift() ?? '',
-    );
-    return this.#decodeShape(bytes, 0, bytes.length, tail);
   }
 
   #unpack(range: ByteRange): unknown {
@@ -395,7 +337,9 @@ export class SharedDecoder implements LaneDecoder {
     // A string is the error message for malformed bytes.
     if (typeof heapBytesOrError === 'string') throw malformed(this.#codec.name, heapBytesOrError);
     this.#heapBytesLeft -= heapBytesOrError;
-    if (this.#heapBytesLeft < 0) throw tooManyParts(this.#heapBytesMax);
+    if (this.#heapBytesLeft >= 0) return;
+    const text = `the parts of a value would take more than ${this.#heapBytesMax} bytes of memory; send it in parts`;
+    throw new ClusterError('invalid-value', text);
   }
 
   #decodeSelfContained(bytes: Uint8Array, start: number, end: number, form: number | undefined): unknown {
@@ -406,10 +350,10 @@ export class SharedDecoder implements LaneDecoder {
     return raw ?? this.#codec.decodeRange(bytes, start, end);
   }
 
-  #decodeShape(bytes: Uint8Array, start: number, end: number, tail: TailReader): unknown {
+  #decodeShape(bytes: Uint8Array, start: number, end: number): unknown {
     const shape = end - start < 2 ? undefined : this.#shapes[bytes[start + 1] ?? 0];
     if (shape === undefined) throw malformed(this.#codec.name, 'no such shape was defined');
-    const value = shape.read(bytes, start, end, tail);
+    const value = shape.read(bytes, start, end, this.#tail);
     if (value === undefined) throw malformed(this.#codec.name, 'the value does not fit its shape');
     return value;
   }

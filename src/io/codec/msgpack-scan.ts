@@ -1,5 +1,6 @@
 import { dataDepthMax } from '../../base/data.ts';
 import { isEnvelopeAt } from './class-envelope.ts';
+import { fieldsMax } from './data-codec.ts';
 
 /**
  * Validates received MessagePack before msgpackr decodes it, without building any values. It checks that all lengths
@@ -148,6 +149,8 @@ export class MsgpackScanner {
   #map(count: number): string | undefined {
     // The keys of plain maps become property names. With records, a map becomes a `Map`, whose keys may be anything.
     if (this.#mode.records) return this.#addHeapCost(builtInCost + count * fieldCost) ?? this.#enter(count * 2);
+    // No node can send such an object on, and merely listing its keys takes long.
+    if (count > fieldsMax && this.#heapBytesMax !== noLimit) return `an object has ${count} fields`;
     const error = this.#addHeapCost(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
     return count === 0 || error !== undefined ? error : this.#object(count);
   }
@@ -264,10 +267,9 @@ const noLimit = -1;
  * Approximate heap cost of each kind of value, in bytes. A field of a very large object costs as much as a Map, a date
  * or a typed array.
  */
-export const heapCosts = { itemCost: 16, textCost: 24, fieldCost: 48, objectCost: 56, builtInCost: 200 } as const;
-const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
-/** An object with more fields than this counts as very large in `heapCosts`. */
-export const fastFieldsMax = 128;
+const [itemCost, textCost, fieldCost, objectCost, builtInCost] = [16, 24, 48, 56, 200];
+/** An object with more fields than this counts as very large. */
+const fastFieldsMax = 128;
 const truncated = 'it ends too early';
 const bigintBytesMax = 1024;
 const noBytes = new Uint8Array(0);

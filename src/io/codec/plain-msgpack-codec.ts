@@ -1,12 +1,10 @@
 import { Packr } from 'msgpackr';
 import { isMap, isSet } from '../../base/data.ts';
 import { ClusterError } from '../../base/errors.ts';
-import type { Sliced } from '../../base/time/slices.ts';
 import type { Codec } from './api.ts';
 import { malformed, toEncodable } from './data-codec.ts';
-import { releaseLongBuffer, packWithoutFormByte, unpack } from './msgpack-forms.ts';
+import { releaseLongBuffer, unpack } from './msgpack-forms.ts';
 import { MsgpackScanner, plainMode } from './msgpack-scan.ts';
-import { packForeignInSlices } from './sliced-writer.ts';
 
 /**
  * MessagePack as other programs read and write it. Unlike the encoding between nodes, it has no leading byte that names
@@ -29,16 +27,6 @@ class PlainMsgpackCodec implements Codec {
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }
-  }
-
-  *encodeInSlices(value: unknown): Sliced<Uint8Array> {
-    const data = toEncodable(value);
-    yield;
-    const leafPackr = new Packr(options);
-    const bytes = yield* packForeignInSlices(data, (leaf, writer) =>
-      packWithoutFormByte(leafPackr, convertLongIntegers(leaf), writer),
-    );
-    return bytes ?? this.encode(data);
   }
 
   decode(bytes: Uint8Array): unknown {

@@ -47,16 +47,13 @@ export class ShapeDecoder {
   }
 }
 
-type ReadPart<Value> = (bytes: Uint8Array, start: number, end: number) => Value;
-
-const readUtf8: ReadPart<string> = (bytes, start, end) => utf8Slice.call(bytes, start, end);
+type Unpack = (bytes: Uint8Array, start: number, end: number) => unknown;
 
 /**
  * Reads the tail of a value with bounds checks. `isDone` is true if the tail was valid and has been read completely.
  */
 export class TailReader {
-  readonly #unpack: ReadPart<unknown>;
-  readonly #toText: ReadPart<string>;
+  readonly #unpack: Unpack;
   #view: DataView = new DataView(new ArrayBuffer(0));
   #bytes: Uint8Array = noBytes;
   #at = 0;
@@ -64,9 +61,8 @@ export class TailReader {
   #ok = true;
 
   /** `unpack` decodes a nested MessagePack value, and throws `invalid-value`. */
-  constructor(unpack: ReadPart<unknown>, toText: ReadPart<string> = readUtf8) {
+  constructor(unpack: Unpack) {
     this.#unpack = unpack;
-    this.#toText = toText;
   }
 
   /** A view of the current bytes, for reading numbers. */
@@ -103,7 +99,7 @@ export class TailReader {
 
   text(): string {
     const start = this.#skipLengthPrefixed();
-    return start < 0 ? '' : this.#toText(this.#bytes, start, this.#at);
+    return start < 0 ? '' : utf8Slice.call(this.#bytes, start, this.#at);
   }
 
   any(): unknown {

@@ -129,7 +129,7 @@ export const operations = [
       items({ stream: name, ...withoutUndefined({ from, partition, topics, untilNow }) }),
     http: 'GET /api/streams/{stream}/events',
     right: (input, caller) => caller.require('follow', input.stream),
-    handleHttp: async (input, { node, clock, invoke, options, holdItems }) => {
+    handleHttp: async (input, { node, invoke, options, holdItems }) => {
       let from: Start = input.from ?? 'start';
       const { partition } = input;
       if (input.last === true) {
@@ -141,7 +141,7 @@ export const operations = [
       const query = { stream: input.stream, from, untilNow: true, ...withoutUndefined({ partition }) };
       // Records can be large, so the response counts against the console's memory budget (`holdItems`).
       const callOptions = { timeoutMs: 10_000, ...options(), holdItems: () => holdItems('all') };
-      return takeHeavyRows(clock, follow(node.rpc, wires.read, query, callOptions), input.limit);
+      return takeHeavyRows(follow(node.rpc, wires.read, query, callOptions), input.limit);
     },
     commands: ['stream read'],
     differs: 'needs the `follow` permission for the stream; ask again with `from` for newer records',

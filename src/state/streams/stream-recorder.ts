@@ -1,4 +1,4 @@
-import { noHeaders, SharedEvent } from '../../cluster/bus/event.ts';
+import { noHeaders } from '../../cluster/bus/event.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
 import { ClusterError, errorText } from '../../base/errors.ts';
@@ -191,7 +191,7 @@ export class StreamRecorder {
         this.#leader.checkCapacity();
         this.#writeGap();
       }
-      const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
+      const bytes = this.#encode(value);
       this.#leader.write({ topic, head: this.#headOf(source, headers), value: bytes }, timing);
     } catch (error) {
       if (isInvalidEventError(error)) this.#warnEventSkipped(topic, error);

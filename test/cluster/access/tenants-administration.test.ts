@@ -9,9 +9,8 @@ import { CancelSource } from '../../../src/base/cancel.ts';
 import { must } from '../../../src/base/assert.ts';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.ts';
 import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.ts';
-import { finishNow } from '../../../src/base/time/slices.ts';
 import { TurnBudget } from '../../../src/base/time/turn-budget.ts';
-import { LongValues } from '../../../src/console/clients/long-values.ts';
+import { EventMessages } from '../../../src/console/clients/event-messages.ts';
 import { SocketFrame } from '../../../src/console/clients/socket-frame.ts';
 import { SocketSession } from '../../../src/console/clients/socket-session.ts';
 import { usageOf } from '../../../src/host/node-usage.ts';
@@ -221,13 +220,13 @@ describe('the administrators of tenants', () => {
       send: (message) => void sent.push(typeof message === 'string' ? message : JSON.stringify(message)),
       sendEvent: () => assert.fail('no event has two subscriptions'),
       sendLater: () => assert.fail('no event is long'),
-      longValues: new LongValues(node.parts.clock),
+      eventMessages: new EventMessages(node.parts.clock),
       streamItemBudget: new TurnBudget(node.parts.clock, 65_536),
       isFull: () => false,
       canQueueLongMessage: () => true,
     });
     const say = async (message: object): Promise<void> => {
-      session.handle(finishNow(SocketFrame.read(JSON.stringify(message))));
+      session.handle(new SocketFrame(JSON.stringify(message)));
       await site.plant.pass(100);
     };
     return { session, say, sent };

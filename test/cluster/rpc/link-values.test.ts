@@ -120,16 +120,17 @@ describe('rpc/link values', () => {
     assert.equal(sender.toSelfContained(alone), alone, 'a further attempt encodes nothing');
   });
 
-  it('allow an account larger values in a larger heap @slow', () => {
+  it('limit the parts of a value only for an account @slow', () => {
     cluster = new MemoryRpc(simulator, simulator.random);
     const codec = createMsgpackCodec();
     const bytes = codec.encode(Array.from({ length: 600_000 }, () => []));
-    const { link } = fakeLink();
-    Object.assign(link.peer, { account: 'hall' });
-    const decodeIn = (heapBytes: number): unknown =>
-      new LinkCodecs(codec, () => heapBytes).codecFor(link, codec).decode(bytes);
-    assert.throws(() => decodeIn(2 ** 28), /send it in parts/);
-    assert.ok(Array.isArray(decodeIn(2 ** 32)));
+    const decodeFor = (account: string | undefined): unknown => {
+      const { link } = fakeLink();
+      Object.assign(link.peer, { account });
+      return new LinkCodecs(codec).codecFor(link, codec).decode(bytes);
+    };
+    assert.throws(() => decodeFor('hall'), /send it in parts/);
+    assert.ok(Array.isArray(decodeFor(undefined)));
   });
 
   it('survive random definitions', () => {

@@ -71,7 +71,7 @@ const containers: readonly ((parts: readonly unknown[]) => unknown)[] = [
   ([part]) => new User(part),
 ];
 
-/** These are sent in fragments, and are encoded and decoded in slices. Each is below 1 MiB as JSON. */
+/** These are sent in fragments. Each is below 1 MiB as JSON. */
 const bigValues: readonly Draw[] = [
   (random) => 'é'.repeat(20_000 + random.below(300_000)),
   (random) => new Uint8Array(20_000 + random.below(500_000)).fill(7),

@@ -68,39 +68,19 @@ describe('a bridge at its limits', function () {
     );
   });
 
-  it('decodes and writes a long value in slices, and preserves message order', async () => {
-    const lab = new BridgeLab();
-    lab.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 2 ** 28 });
-    await lab.open();
-    const batches = await useOwnEnd(lab, {});
-    const long = Array.from({ length: 20_000 }, (_, at) => at + 0.5);
-    const json = JSON.stringify(long);
-    const [decode, stringify] = [mock.method(LayoutDecoder.prototype, 'decode'), mock.method(JSON, 'stringify')];
-    for (const value of [1, long, 2]) lab.node.bus.publish('/plant/a', value);
-    await lab.cluster.pass(5000).finally(() => mock.restoreAll());
-    assert.deepEqual(
-      batches.flat().map(({ payload }) => Buffer.from(payload).toString()),
-      ['1', json, '2'],
-    );
-    assert.ok(decode.mock.calls.every(({ arguments: [, from, to] }) => to - from < 65_536));
-    assert.ok(stringify.mock.calls.every(({ result }) => result !== json));
-  });
-
   describe('with a long value to map', () => {
     const long = Array.from({ length: 60_000 }, (_, at) => at + 1000.5);
     const json = JSON.stringify([long, long]);
 
-    /** The payloads and dead letters for a value between two short ones, and the longest text that was parsed at once. */
+    /** The payloads and dead letters for a value between two short ones. */
     async function send(forward: object, value: unknown, short: unknown) {
       const lab = await new BridgeLab().open();
       const batches = await useOwnEnd(lab, { forwards: [{ from: '/a', ...forward }] });
-      const parse = mock.method(JSON, 'parse');
       const clone = mock.method(Environment.prototype, 'clone');
       for (const one of [short, value, short]) lab.node.bus.publish('/a', one);
       await lab.cluster.pass(5000).finally(() => mock.restoreAll());
-      const parsedMax = Math.max(...parse.mock.calls.map(({ arguments: [text] }) => text.length));
       const payloads = batches.flat().map(({ payload }) => Buffer.from(payload).toString());
-      return { payloads, parsedMax, lab, slicedCount: clone.mock.calls.length };
+      return { payloads, lab, slicedCount: clone.mock.calls.length };
     }
 
     for (const [name, forward, value, short, expected] of [
@@ -109,10 +89,9 @@ describe('a bridge at its limits', function () {
       ['fields', { value: { n: 'size(json(value))' } }, json, '[]', ['{"n":0}', '{"n":2}', '{"n":0}']],
       ['bytes that travel unchanged', { decode: 'json' }, Buffer.from(` ${json}`), 1, ['1', ` ${json}`, '1']],
     ] as const) {
-      it(`parses it in chunks, and preserves message order: ${name}`, async () => {
-        const { payloads, parsedMax } = await send(forward, value, short);
+      it(`preserves message order: ${name}`, async () => {
+        const { payloads } = await send(forward, value, short);
         assert.deepEqual(payloads, expected);
-        assert.ok(parsedMax < 100_000, `${parsedMax} characters at once`);
       });
     }
 

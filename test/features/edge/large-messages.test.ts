@@ -1,32 +1,15 @@
 import assert from 'node:assert/strict';
-import { mock } from 'node:test';
 import { call, defineService } from '../../../src/cluster/rpc/contract.ts';
-import { readField } from '../../../src/base/errors.ts';
-import { shareOfHeap } from '../../../src/base/heap-table.ts';
-import type { Codec } from '../../../src/io/codec/api.ts';
-import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
-import { SharedEncoder } from '../../../src/io/codec/msgpack-lane.ts';
 import { EdgePair } from './edge-pair.ts';
 
 const methods = { far: call<unknown, unknown>() };
 const echo = defineService('echo', { version: '1.0.0', methods });
 const changer = defineService('changer', { version: '1.0.0', methods });
 
-/** A message, and the places where the messages of an edge have their values. */
-function listParts(message: unknown): unknown[] {
-  const value = readField(message, 'value');
-  return [message, value, readField(message, 'input'), readField(readField(message, 'event'), 'value')];
-}
-
 const mebibyte = 1024 * 1024;
 
 describe('a hub', () => {
-  it('scales the size limit for messages from an edge with its heap', () => {
-    const limits = [256, 512, 4096].map((heap) => shareOfHeap('accountPayload', heap * mebibyte) / mebibyte);
-    assert.deepEqual(limits, [18, 32, 64]);
-  });
-
-  it('keeps the order of small events and of large ones, which it decodes in slices @slow', async () => {
+  it('keeps the order of small events and of large ones @slow', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     const got: unknown[] = [];
@@ -39,7 +22,7 @@ describe('a hub', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('does not encode a large event in one step for its other nodes, and counts its size @slow', async () => {
+  it('passes a large event to its other nodes, and counts its size @slow', async () => {
     const pair = new EdgePair(1, {
       account: { publish: ['/data'], quotas: { messageBytesMax: 400_000 } },
       others: ['other'],
@@ -51,21 +34,14 @@ describe('a hub', () => {
     await pair.cluster.pass(3000);
     const readings = (length: number): unknown => Array.from({ length }, (_, at) => ({ at, id: 'b1', value: 1.5 }));
     const sent = [readings(8000), 1, 'ä'.repeat(150_000)];
-    const encodeInto = mock.method(SharedEncoder.prototype, 'encodeInto');
-    try {
-      for (const value of [...sent, readings(16_000), 'ä'.repeat(300_000)]) {
-        pair.cluster.node('edge').bus.publish('/data', value);
-      }
-      await pair.cluster.pass(3000);
-      const encoded = encodeInto.mock.calls.map((made) => made.arguments[0]);
-      assert.ok(encoded.includes(1) && !encoded.some((value) => Array.isArray(value) || typeof value === 'string'));
-    } finally {
-      encodeInto.mock.restore();
+    for (const value of [...sent, readings(16_000), 'ä'.repeat(300_000)]) {
+      pair.cluster.node('edge').bus.publish('/data', value);
     }
+    await pair.cluster.pass(3000);
     assert.deepEqual(got, sent);
   });
 
-  it('forwards large values from an edge without encoding them in one step @slow', async function pass() {
+  it('forwards large values from an edge in every direction @slow', async function pass() {
     this.timeout(120_000);
     const [all, key] = [['/**'], 'the key of the other edge'];
     const rights = { publish: all, subscribe: all, request: all, answer: ['/edge'], call: ['*'] };
@@ -89,19 +65,10 @@ describe('a hub', () => {
     });
     edge.bus.respond('/edge', () => sent);
     await cluster.pass(5000);
-    const codec: Codec = Object.getPrototypeOf(createMsgpackCodec());
-    const encoders = [mock.method(SharedEncoder.prototype, 'encode'), mock.method(codec, 'encode')];
-    try {
-      edge.bus.publish('/data', sent);
-      await pair.settle(edge.bus.request('/other', sent));
-      await pair.settle(edge.rpc.invoke('echo', 'far', sent));
-      for (const asker of [other, second]) take((await pair.settle(asker.bus.request('/edge', 1))).value);
-      const parts = encoders.flatMap((one) => one.mock.calls.flatMap((made) => listParts(made.arguments[0])));
-      const long = parts.filter((part) => Array.isArray(part) && part.length === sent.length);
-      assert.ok(long.length > 0 && long.every((part) => part === sent), 'only the edge encodes it');
-    } finally {
-      mock.restoreAll();
-    }
+    edge.bus.publish('/data', sent);
+    await pair.settle(edge.bus.request('/other', sent));
+    await pair.settle(edge.rpc.invoke('echo', 'far', sent));
+    for (const asker of [other, second]) take((await pair.settle(asker.bus.request('/edge', 1))).value);
     assert.deepEqual(
       [...got, ...(await pair.values('hub', 'kept'))],
       Array.from({ length: 6 }, () => sent),
@@ -111,7 +78,7 @@ describe('a hub', () => {
     assert.deepEqual(got.at(-1), ['new', ...sent.slice(1)]);
   });
 
-  it('with a small heap drops a message above the size limit, and continues @slow', async () => {
+  it('drops a message above the size limit, and continues @slow', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     const sizes: number[] = [];

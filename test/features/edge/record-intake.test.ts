@@ -4,7 +4,7 @@ import { EdgePair } from './edge-pair.ts';
 
 const sources = [{ edge: '*', stream: 'kept' }];
 
-describe('a hub that receives a record too heavy for its heap', () => {
+describe('a hub that receives a record with too many parts', () => {
   it('stores a gap in its place, reports the loss, and lets the edge continue @slow', async () => {
     const pair = new EdgePair(1);
     await pair.start();

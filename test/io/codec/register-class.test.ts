@@ -3,17 +3,12 @@ import { runInNewContext } from 'node:vm';
 import { Long } from 'bson';
 import * as fc from 'fast-check';
 import { plainData } from '../../../src/cluster/rpc/plain-data.ts';
-import { must } from '../../../src/base/assert.ts';
 import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
 import { stringify, toJson } from '../../../src/base/plain-json.ts';
-import { finishNow } from '../../../src/base/time/slices.ts';
 import { foreignJsonCodec, jsonCodec } from '../../../src/io/codec/json-codec.ts';
-import { findShortJson } from '../../../src/io/codec/json-writer.ts';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.ts';
 import { registerClass } from '../../../src/io/codec/register-class.ts';
-import { packPlainInSlices } from '../../../src/io/codec/sliced-writer.ts';
-import { ValueSnapshot } from '../../../src/io/codec/value-snapshot.ts';
 import { Invoice, Order, plainOrder, Price } from '../../database-rows.ts';
 
 const codec = createMsgpackCodec();
@@ -59,7 +54,6 @@ describe('instances of classes that are not registered', () => {
     for (const inner of [Promise.resolve(), new Error('x')]) {
       const refusal = { code: 'invalid-value', message: /inner: an instance of/ };
       assert.throws(() => foreignJsonCodec.encode({ inner }), refusal);
-      assert.throws(() => finishNow(must(foreignJsonCodec.encodeInSlices?.({ inner }), 'slices')), refusal);
     }
   });
 
@@ -97,13 +91,12 @@ describe('registerClass', () => {
     }));
     const [encoder, decoder] = [codec.createEncoder(new Set(codec.capabilities)), codec.createDecoder()];
     const check = (one: unknown): void => {
-      const forms = [codec.encode(one), encoder.encode(one), must(finishNow(packPlainInSlices(one)), 'bytes').bytes];
+      const forms = [codec.encode(one), encoder.encode(one)];
       while (decoder.definitionCount < encoder.definitionCount) {
         assert.ok(decoder.define(encoder.definition(decoder.definitionCount)));
       }
       for (const bytes of forms) {
         assert.deepEqual(decoder.decode(bytes, 0, bytes.length), one);
-        assert.deepEqual(finishNow(must(decoder.decodeInSlices?.(bytes), 'work')), one);
       }
     };
     await fc.assert(fc.property(value, check));
@@ -161,15 +154,9 @@ describe('registerClass', () => {
     const [value, sent] = [[new User(new Price('2'))], [{ content: '2' }]];
     for (const by of [jsonCodec, foreignJsonCodec, createPlainMsgpackCodec()]) {
       assert.deepEqual(by.decode(by.encode(value)), sent);
-      if (by.encodeInSlices !== undefined) assert.deepEqual(by.decode(finishNow(by.encodeInSlices(value))), sent);
     }
-    for (const write of [toJson, stringify, findShortJson]) assert.equal(write(value), JSON.stringify(sent));
+    for (const write of [toJson, stringify]) assert.equal(write(value), JSON.stringify(sent));
     assert.deepEqual(plainData()['~standard'].validate(value), { value: sent });
-  });
-
-  it('forces a large value with instances to be re-encoded, because they may have changed', () => {
-    const value = [new Price('1')];
-    assert.equal(finishNow(ValueSnapshot.take(value)).matches(value), false);
   });
 
   it('accepts a reloaded class, and refuses invalid registrations', () => {

@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict';
 import { ByteWriter } from '../../../src/base/bytes.ts';
-import { must } from '../../../src/base/assert.ts';
-import { finishNow } from '../../../src/base/time/slices.ts';
 import { plainByte, sharedByte } from '../../../src/io/codec/msgpack-forms.ts';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
-import { findShortJson, toJsonInSlices } from '../../../src/io/codec/json-writer.ts';
-import { packPlainInSlices } from '../../../src/io/codec/sliced-writer.ts';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.ts';
 
 const codec = createMsgpackCodec();
@@ -56,47 +52,8 @@ describe('an object that no node could decode', () => {
 
   it('is refused if it comes pre-encoded from an account, but not from disk', () => {
     const bytes = Buffer.concat([Uint8Array.of(plainByte), createPlainMsgpackCodec().encode(wide)]);
-    const decode = (heapBytesMax?: number) =>
-      finishNow(must(codec.createDecoder(heapBytesMax).decodeInSlices?.(bytes), 'slices'));
+    const decode = (heapBytesMax?: number) => codec.createDecoder(heapBytesMax).decode(bytes, 0, bytes.length);
     assert.throws(() => decode(2 ** 25), /65536 fields/);
     assert.equal(Object.keys(decode() ?? {}).length, 65_536);
-  });
-});
-
-describe('a wide object from a client', () => {
-  /** Its names have been listed once, by the node that has taken it. */
-  function take() {
-    const [fields, listings] = [toWide(5000), { count: 0 }];
-    const ownKeys = (target: object): (string | symbol)[] => {
-      listings.count += 1;
-      return Reflect.ownKeys(target);
-    };
-    const value = new Proxy(fields, { ownKeys });
-    finishNow(packPlainInSlices(value));
-    listings.count = 0;
-    return { fields, value, listings };
-  }
-
-  it('has its keys enumerated only once for JSON serialization', () => {
-    const { fields, value, listings } = take();
-    assert.equal(findShortJson({ value }), undefined);
-    assert.equal(finishNow(toJsonInSlices({ value })), JSON.stringify({ value: fields }));
-    assert.equal(listings.count, 1);
-  });
-
-  it('has its keys enumerated only once when it is refused', () => {
-    const { fields, value, listings } = take();
-    const lane = codec.createEncoder(new Set(codec.capabilities));
-    for (let id = 0; id < 50; id += 1) lane.encode({ id });
-    Reflect.set(fields, 'a'.repeat(65_536), 1);
-    assert.throws(() => lane.encodeInto?.(value, new ByteWriter(16)), /at most 65535 bytes/);
-    assert.equal(listings.count, 1);
-  });
-
-  it('is written with its current fields after a program has changed it', () => {
-    const { fields, value } = take();
-    for (const name of Object.keys(fields).slice(1)) Reflect.deleteProperty(fields, name);
-    assert.equal(finishNow(toJsonInSlices([value, 2])), '[{"0":1},2]');
-    assert.deepEqual(codec.decode(codec.encode(value)), { 0: 1 });
   });
 });

@@ -69,16 +69,15 @@ describe('records whose decoded values take far more memory than their bytes', (
     await events.return?.();
   });
 
-  it('are decoded in slices for a consumer, and keep their order among small ones', async () => {
+  it('keep their order among small ones for a consumer', async () => {
     const { cluster } = await startSmallHeaps(2 ** 28, ['a'], { data: 'data' });
     const stream = await cluster.settle(cluster.node('a').streams.define('mixed', {}));
     const values = [1, Array.from({ length: 9000 }, (_, at) => at + 0.5), 2];
     await cluster.settle(Promise.all(values.map((value) => stream.append(value))));
-    const decode = mock.method(LayoutDecoder.prototype, 'decode');
     const got: unknown[] = [];
     stream.consumer('all', { from: 'start' }).handle(({ value }) => void got.push(value));
     await cluster.pass(1000);
-    assert.deepEqual([got, decode.mock.calls.map(({ result }) => result)], [values, [1, 2]]);
+    assert.deepEqual(got, values);
   });
 
   it('stay encoded while the values of the running handlers take an eighth of the heap @slow', async () => {

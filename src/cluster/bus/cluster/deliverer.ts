@@ -1,16 +1,14 @@
 import { after, type Clock } from '../../../base/clock.ts';
 import { appendItem, noItems } from '../../../base/collections/append-item.ts';
 import { ClusterError } from '../../../base/errors.ts';
-import type { Sliced } from '../../../base/time/slices.ts';
 import { parsePattern } from '../../../base/topic.ts';
-import { findKnownBytes, rememberBytes } from '../../../io/codec/known-bytes.ts';
 import { type EventHead, handledCode } from '../machine/bus-frame.ts';
 import type { BusCore } from '../bus-core.ts';
 import type { BusMetrics } from '../bus-metrics.ts';
 import { bypassHeader, groupOnlyMark } from '../bypass-mark.ts';
 import { type EventMetadata, noHeaders, SharedEvent } from '../event.ts';
 import { Barrier } from '../barrier.ts';
-import type { ReceivedEvent, DecodedValue } from '../lanes/in-lane.ts';
+import type { ReceivedEvent } from '../lanes/in-lane.ts';
 import type { Peer } from './peer.ts';
 import type { Recipients, DeliveryPlan } from '../delivery-plan.ts';
 import type { Subscriber } from '../subscriber.ts';
@@ -62,30 +60,6 @@ export class Deliverer {
       return handlersDone ?? handledCode.done;
     }
     return this.#toPartialResult(handlersDone);
-  }
-
-  /**
-   * Decodes a large value ahead of `deliver`, in time slices so that it does not block the event loop. Returns
-   * `undefined` if it has no recipient, or the codec cannot decode in slices.
-   */
-  *decodeAhead(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Sliced<DecodedValue | undefined> {
-    const hasRecipient =
-      lossless === undefined
-        ? arrived.won.length > 0 || this.#findRecipients(arrived).receipt.local > 0
-        : selectIfAccepting(lossless, arrived).length > 0;
-    if (!hasRecipient) return undefined;
-    const bytes = arrived.bytes.subarray(arrived.valueStart, arrived.valueEnd);
-    // The peer's `vocabulary` is the decoding state for its events.
-    const work = peer.vocabulary.decoder.decodeInSlices?.(bytes);
-    if (work === undefined) return undefined;
-    try {
-      const value = yield* work;
-      // Cache the encoded form, so that a handler that stores or forwards the value need not encode it again.
-      yield* rememberBytes(value, bytes, true);
-      return { value };
-    } catch (error) {
-      return { error };
-    }
   }
 
   #reportNoRecipient({ won }: ReceivedEvent): number {
@@ -149,15 +123,13 @@ export class Deliverer {
    * lossless subscription has reserved queue space for the event.
    */
   #decode(peer: Peer, received: ReceivedEvent, hasReservedSpace: boolean): SharedEvent | undefined {
-    const { topic, head, bytes, valueStart, valueEnd, decoded } = received;
+    const { topic, head, bytes, valueStart, valueEnd } = received;
     try {
-      if (decoded !== undefined && 'error' in decoded) throw decoded.error;
-      const value = decoded === undefined ? peer.vocabulary.decoder.decode(bytes, valueStart, valueEnd) : decoded.value;
-      const packed = decoded && findKnownBytes(value);
-      if (head.ttlMs === undefined && head.headers === undefined && !hasReservedSpace && packed === undefined) {
+      const value = peer.vocabulary.decoder.decode(bytes, valueStart, valueEnd);
+      if (head.ttlMs === undefined && head.headers === undefined && !hasReservedSpace) {
         return new SharedEvent(topic, value, peer.plainMetadata);
       }
-      return new SharedEvent(topic, value, this.#toMetadata(peer.id.name, head, hasReservedSpace, packed));
+      return new SharedEvent(topic, value, this.#toMetadata(peer.id.name, head, hasReservedSpace));
     } catch (error) {
       this.#reportUnreadable(topic, error);
       return undefined;
@@ -166,21 +138,16 @@ export class Deliverer {
 
   /**
    * Builds the event's metadata. The internal `bypassHeader` lists subscriptions that must skip the event, and moves to
-   * `mark` so that handlers do not see it. `packed` is the encoded value, if it was cached.
+   * `mark` so that handlers do not see it.
    */
-  #toMetadata(
-    source: string,
-    head: EventHead,
-    hasReservedSpace: boolean,
-    packed: Uint8Array | undefined,
-  ): EventMetadata {
+  #toMetadata(source: string, head: EventHead, hasReservedSpace: boolean): EventMetadata {
     const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
     const { headers = noHeaders } = head;
     if (headers[bypassHeader] === undefined) {
-      return { headers, source, expiresAt, isPromised: hasReservedSpace, packed };
+      return { headers, source, expiresAt, isPromised: hasReservedSpace };
     }
     const { [bypassHeader]: mark, ...others } = headers;
-    return { headers: others, source, expiresAt, isPromised: hasReservedSpace, mark, packed };
+    return { headers: others, source, expiresAt, isPromised: hasReservedSpace, mark };
   }
 
   #reportUnreadable(topic: string, thrown: unknown): void {

@@ -81,7 +81,6 @@ export class LaneAcceptor {
     const host = {
       clock,
       slices: this.#slices,
-      decodeAhead: (event: ReceivedEvent) => deliverer.decodeAhead(peer, losslessSubscriber, event),
       onEvent: (event: ReceivedEvent) => deliverer.deliver(peer, losslessSubscriber, event),
       findLoad: (group: string) => core.delivery.findLoad(group, losslessSubscriber),
       onGap: (_: InLane, range: LostRange) => this.#reportGap(peer, key, range),

@@ -4,7 +4,7 @@
  *
  * A request is one RSocket request-stream: the metadata has the topic and options, the data has the value, and each
  * item is a response. RSocket credit provides backpressure, and the responding node enforces the deadline with its own
- * timer. Large values are decoded in slices, which preserves the order of responses and of the stream's end.
+ * timer.
  *
  * An error says whether the handler may have run: `not-executed` if the request was never written to the link, and
  * `link-lost` if the link ended afterwards.
@@ -23,11 +23,8 @@ import {
   topicLengthMax,
   wireVersionMin,
 } from '../../../base/limits.ts';
-import type { PayloadView } from '../../../base/payload-view.ts';
 import { findTopicError } from '../../../base/topic.ts';
 import type { LaneCodec } from '../../../io/codec/api.ts';
-import { isLongInput, isLongValue, LongValueQueue, toQueueDecoder } from '../../../io/codec/long-value-queue.ts';
-import { takePackedPart } from '../../../io/codec/packed-parts.ts';
 import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.ts';
 import { noHeaders } from '../event.ts';
 import { responseCredit, noResponses, type ResponseSink, type ResponseSource, type BusRequest } from '../responses.ts';
@@ -35,16 +32,14 @@ import { responseCredit, noResponses, type ResponseSink, type ResponseSource, ty
 /** Sends a request to another node, and passes its responses to `sink`. */
 export function sendRemoteRequest(
   link: Link,
-  host: CodecHost,
+  { codec }: { readonly codec: LaneCodec },
   request: BusRequest,
   sink: ResponseSink,
 ): ResponseSource {
-  const { clock, codec } = host;
   const metadata = writeRequest(request, link.peer.wireVersion);
   let data: Uint8Array;
   try {
-    // `packed` is the value in encoded form, if the caller already has it.
-    data = request.packed ?? codec.encode(request.value);
+    data = codec.encode(request.value);
     assertFits(link, 'the request', metadata.length + data.length);
   } catch (error) {
     // A request may have several targets. End only this one, because the responders on this node need no encoding and
@@ -52,15 +47,10 @@ export function sendRemoteRequest(
     sink.onEnd(ClusterError.from(error, 'invalid-value'));
     return noResponses;
   }
-  /** Created at the first large response. All later responses go through it, to keep their order. */
-  let queue: LongValueQueue | undefined;
-  const onValue = (value: unknown): void => sink.onResponse(value, noHeaders);
   const fail = (error: unknown): void => {
     sink.onEnd(ClusterError.from(error, 'protocol'));
     cancel();
   };
-  const end = (error?: ClusterError): void =>
-    queue === undefined ? sink.onEnd(error) : queue.after(() => sink.onEnd(error));
   const stream = link.open(
     {
       kind: 'bus',
@@ -71,16 +61,14 @@ export function sendRemoteRequest(
     },
     {
       onNext: (payload) => {
-        if (isLongValue(payload)) queue ??= new LongValueQueue(clock, toQueueDecoder(codec), { onValue, fail });
         try {
-          if (queue === undefined) onValue(codec.decode(payload.data()));
-          else queue.add(payload);
+          sink.onResponse(codec.decode(payload.data()), noHeaders);
         } catch (error) {
           fail(error);
         }
       },
-      onComplete: () => end(),
-      onFail: (failure) => end(toError(failure, link.peer.name)),
+      onComplete: () => sink.onEnd(undefined),
+      onFail: (failure) => sink.onEnd(toError(failure, link.peer.name)),
       onCredit: () => undefined,
       onCancel: () => undefined,
     },
@@ -91,20 +79,13 @@ export function sendRemoteRequest(
     sink.onEnd(new ClusterError('not-executed', `${link.peer.name} was not asked: ${why}`));
     return noResponses;
   }
-  const cancel = (): void => {
-    queue?.close();
-    stream.cancel();
-  };
+  const cancel = (): void => stream.cancel();
   return { request: (count) => stream.request(count), cancel };
 }
 
-/** The dependencies for encoding and decoding requests and responses. */
-export interface CodecHost {
+export interface ResponderHost {
   readonly clock: Clock;
   readonly codec: LaneCodec;
-}
-
-export interface ResponderHost extends CodecHost {
   /** The node name and options for error messages. */
   readonly origin: ErrorOrigin;
   /** Passes a request to the responders of this node. */
@@ -122,9 +103,6 @@ export function serveRequestStream(host: ResponderHost, incoming: IncomingStream
   };
   const head = readRequest(payload.metadata());
   if (head === undefined) return refuse();
-  const begin = (value: unknown): StreamSink =>
-    new ResponseStream(host, incoming, { request: { ...head, value }, requesterName });
-  if (isLongInput(payload, head.headers)) return beginAfterDecoding(host, payload, begin, refuse);
   let value: unknown;
   try {
     value = host.codec.decode(payload.data());
@@ -132,35 +110,7 @@ export function serveRequestStream(host: ResponderHost, incoming: IncomingStream
     // A value that cannot be decoded is refused like any other malformed request.
     return refuse();
   }
-  return begin(value);
-}
-
-/** Decodes a large request in slices, and then forwards the stream's signals to the sink that `begin` creates. */
-function beginAfterDecoding(
-  host: CodecHost,
-  payload: PayloadView,
-  begin: (value: unknown) => StreamSink,
-  fail: () => void,
-): StreamSink {
-  let sink = ignoringSink;
-  const queue = new LongValueQueue(host.clock, toQueueDecoder(host.codec), {
-    onValue: (value) => (sink = begin(value)),
-    fail,
-  });
-  queue.add(payload);
-  return {
-    onNext: () => undefined,
-    onComplete: () => undefined,
-    onCredit: () => sink.onCredit(),
-    onFail: (failure) => {
-      queue.close();
-      sink.onFail(failure);
-    },
-    onCancel: () => {
-      queue.close();
-      sink.onCancel();
-    },
-  };
+  return new ResponseStream(host, incoming, { request: { ...head, value }, requesterName });
 }
 
 /**
@@ -227,8 +177,7 @@ class ResponseStream implements StreamSink {
   #queueResponse(value: unknown): void {
     if (this.#isClosed) return;
     try {
-      // Reuse the encoded form if the responder has already produced it.
-      const data = takePackedPart(value) ?? this.#host.codec.encode(value);
+      const data = this.#host.codec.encode(value);
       assertFits(this.#stream.link, 'the answer', data.length);
       this.#pendingResponses.push(data);
     } catch (error) {

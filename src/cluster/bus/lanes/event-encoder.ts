@@ -1,11 +1,9 @@
-import { type ByteWriter, retainedBytesMax } from '../../../base/bytes.ts';
+import type { ByteWriter } from '../../../base/bytes.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { eventBytesMax } from '../../../base/limits.ts';
 import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.ts';
 import { TopicNumbers } from '../machine/topic-numbers.ts';
 import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.ts';
-import { findKnownBytes, packKnown } from '../../../io/codec/known-bytes.ts';
-import { writePacked } from '../../../io/codec/msgpack-forms.ts';
 import { BodySlab, type OpenChunk } from './body-slab.ts';
 import { noHeaders } from '../event.ts';
 import type { OutEvent } from './out-event.ts';
@@ -46,7 +44,7 @@ export class EventEncoder {
     if (withBasic) {
       return { ...event, basic: this.#encodePlainWith(this.#basicValueEncoder, topic, numbered.number, value) };
     }
-    if (event.rest === undefined) event.route = numbered;
+    event.route = numbered;
     return event;
   }
 
@@ -60,7 +58,7 @@ export class EventEncoder {
     const open = this.#slab.borrow();
     const event = beginEvent(open, valueEncoder, topic, topicId);
     writePlainHead(open.writer, topicId, topic);
-    event.rest = writeValue(valueEncoder, value, undefined, open.writer);
+    writeValue(valueEncoder, value, open.writer);
     return this.#finish(open, event);
   }
 
@@ -76,7 +74,7 @@ export class EventEncoder {
     const open = this.#slab.borrow();
     const event = beginEvent(open, valueEncoder, topic, topicId);
     writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
-    event.rest = writeValue(valueEncoder, message.value, message.packed, open.writer);
+    writeValue(valueEncoder, message.value, open.writer);
     event.confirm = confirm;
     event.later = message.later;
     return this.#finish(open, event);
@@ -85,12 +83,9 @@ export class EventEncoder {
   /** Checks the size, writes the length prefix, and records where the event lies in its chunk of memory. */
   #finish(openChunk: OpenChunk, event: MutableOutEvent): OutEvent {
     const { writer } = openChunk;
-    const { rest: externalValue } = event;
     const length = writer.length - event.bodyStart;
-    const totalBytes = length + (externalValue?.length ?? 0);
-    if (totalBytes > eventBytesMax) throwTooLarge(totalBytes);
-    if (externalValue === undefined) writer.endBlock(event.bodyStart);
-    else writeLengthWithExternalValue(writer, event, totalBytes);
+    if (length > eventBytesMax) throwTooLarge(length);
+    writer.endBlock(event.bodyStart);
     const end = writer.length;
     // Read the buffer and the offsets again. The writer may have grown into a new buffer, and it moves a long body to
     // make room for a longer length prefix.
@@ -133,7 +128,6 @@ function beginEvent(
     end: bodyStart,
     count: 1,
     route: undefined,
-    rest: undefined,
     topic,
     topicId,
     encoder,
@@ -149,31 +143,7 @@ function throwTooLarge(byteCount: number): never {
   throw new ClusterError('too-large', `the event takes ${byteCount} bytes; at most ${eventBytesMax} are allowed`);
 }
 
-/** Writes a value. If it is already encoded and too large to copy cheaply, returns its bytes instead. */
-function writeValue(
-  values: LaneEncoder,
-  value: unknown,
-  preEncoded: Uint8Array | undefined,
-  writer: ByteWriter,
-): Uint8Array | undefined {
-  // If the codec can send ready-made MessagePack bytes (`takesPacked`), avoid encoding the value again. Such bytes come
-  // from the caller, or from a cache that was filled when the value was decoded (`findKnownBytes`, `packKnown`).
-  const packed = values.takesPacked === true ? (preEncoded ?? (findKnownBytes(value) && packKnown(value))) : undefined;
-  if (packed !== undefined && packed.length > retainedBytesMax) return packed;
-  if (packed !== undefined) writePacked(packed, writer);
-  else if (values.encodeInto === undefined) writer.bytes(values.encode(value));
+function writeValue(values: LaneEncoder, value: unknown, writer: ByteWriter): void {
+  if (values.encodeInto === undefined) writer.bytes(values.encode(value));
   else values.encodeInto(value, writer);
-  return undefined;
-}
-
-/**
- * Writes the length prefix of a record whose value is stored outside the writer. `endBlock` would count only the bytes
- * in the writer, so the start of the record is written again with the full length.
- */
-function writeLengthWithExternalValue(writer: ByteWriter, { start, bodyStart }: OutEvent, bodyBytes: number): void {
-  const head = writer.buffer.slice(bodyStart, writer.length);
-  writer.close(start);
-  writer.u8(recordKind.event);
-  writer.varint(bodyBytes);
-  writer.bytes(head);
 }

@@ -54,23 +54,13 @@ export interface ReceivedEvent {
   readonly bytes: Uint8Array;
   readonly valueStart: number;
   readonly valueEnd: number;
-  /** The value, if it was large enough to be decoded in time slices before delivery. */
-  readonly decoded: DecodedValue | undefined;
 }
-
-/** The outcome of decoding a value. */
-export type DecodedValue = { readonly value: unknown } | { readonly error: unknown };
 
 /** Services and callbacks that the bus provides to its incoming lanes. */
 export interface InLaneHost {
   readonly clock: Clock;
   /** Time-sliced work queue, shared by all lanes, on which deferred frames are processed. */
   readonly slices: SliceQueue;
-  /**
-   * Decodes the value of the next event in time slices. Yields `undefined` if the event will not be delivered to
-   * anyone.
-   */
-  decodeAhead(event: ReceivedEvent): Sliced<DecodedValue | undefined>;
   /**
    * Delivers an event to local subscriptions. Returns a `handledCode`, or a barrier that opens when the handlers are
    * done.
@@ -108,8 +98,8 @@ export interface InLaneHost {
  * and names those groups in a record of the kind `recordKind.won`. Each rule is a group, so one event can cause
  * hundreds of *group deliveries*, and their number per turn of the event loop is limited.
  *
- * A frame is normally processed synchronously. It is deferred to later turns if it is large, if this turn's budget of
- * group deliveries is spent, or if an earlier frame is still deferred.
+ * A frame is normally processed synchronously. It is deferred to later turns if this turn's budget of group
+ * deliveries is spent, or if an earlier frame is still deferred.
  *
  * Invariants:
  * - Events are delivered in order, and none is acknowledged before it is delivered.
@@ -219,7 +209,7 @@ export class InLane {
         if (!this.#isOpen) return;
         this.#unackedBytes += payload.dataLength;
         let startOffset = 0;
-        if (payload.dataLength < largeValueBytes && this.#deferred.isEmpty) {
+        if (this.#deferred.isEmpty) {
           const isWellFormed = readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#recordHandlers);
           if (this.#pausedAt === undefined) {
             this.#endFrame(isWellFormed);
@@ -288,11 +278,7 @@ export class InLane {
     for (const [kind, start, end] of records) {
       if (start < from) continue;
       if (this.#mustPause(kind)) yield;
-      if (end - start >= largeValueBytes && (kind === recordKind.event || kind === recordKind.won)) {
-        const event = this.#readEvent(kind, bytes, start, end);
-        // The window does not count the event yet, so it is not acknowledged before it is delivered.
-        this.#handleEvent(event && { ...event, decoded: yield* this.#host.decodeAhead(event) });
-      } else if (!this.#handleRecord(kind, bytes, start, end)) return false;
+      if (!this.#handleRecord(kind, bytes, start, end)) return false;
     }
     return isWellFormed;
   }
@@ -383,7 +369,7 @@ export class InLane {
       kind === recordKind.event ? this.#dictionary.topics.get(findPlainTopicId(bytes, start, end)) : undefined;
     if (topic === undefined) return this.#readAnyEvent(kind, bytes, start, end);
     const valueStart = start + plainHeadBytes;
-    return { topic, head: plainHead, won: noGroups, bytes, valueStart, valueEnd: end, decoded: undefined };
+    return { topic, head: plainHead, won: noGroups, bytes, valueStart, valueEnd: end };
   }
 
   #readAnyEvent(kind: number, bytes: Uint8Array, start: number, end: number): ReceivedEvent | undefined {
@@ -392,7 +378,7 @@ export class InLane {
     const head = readEventHead(reader);
     const topic = head === undefined ? undefined : this.#topicOf(head);
     if (head === undefined || topic === undefined) return undefined;
-    return { topic, head, won: chosenGroups, bytes, valueStart: reader.offset, valueEnd: end, decoded: undefined };
+    return { topic, head, won: chosenGroups, bytes, valueStart: reader.offset, valueEnd: end };
   }
 
   /**
@@ -572,12 +558,6 @@ export const laneTurnDeliveriesMax = 1000;
  * of the link already keep turns short.
  */
 const countedGroupsMin = 16;
-
-/**
- * Size from which a frame is deferred and a value is decoded in time slices. Smaller values take the faster synchronous
- * path.
- */
-const largeValueBytes = 262_144;
 
 /** Unacknowledged bytes that trigger an acknowledgement, so that the sender can reuse their memory soon. */
 const ackBytesMax = 524_288;

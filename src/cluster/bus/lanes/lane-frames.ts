@@ -76,7 +76,7 @@ export class LaneFrames {
     let bytes = 0;
     let events = 0;
     while (event !== undefined) {
-      bytes += event.end - event.start + (event.rest?.length ?? 0);
+      bytes += event.end - event.start;
       if (events > 0 && (bytes > frameBytesTarget || events + event.count > this.#batchMax)) break;
       this.#writeEvent(event, window.nextNumber, events === 0);
       events += event.count;
@@ -107,7 +107,6 @@ export class LaneFrames {
       // `pendingRecords`, because it ends its frame.
       if (pendingRecords.length <= retainedBytesMax) pendingRecords.write();
     }
-    if (event.rest !== undefined) pendingRecords.add(event.rest, 0, event.rest.length);
     this.lastAnnounced = number + event.count - 1;
   }
 

@@ -23,8 +23,6 @@ export interface OutEvent {
   count: number;
   /** The route on whose lanes the event is queued, if it has no options and may therefore begin a run. */
   route: object | undefined;
-  /** A large value that was already encoded, and is not copied into `bytes`. It continues the record after `end`. */
-  readonly rest: Uint8Array | undefined;
   readonly topic: string;
   /** Id of the topic, or 0 if the body contains the topic as a string. */
   readonly topicId: number;
@@ -57,7 +55,6 @@ export function withGroups(event: OutEvent, won: readonly string[]): OutEvent {
     end: event.end,
     count: event.count,
     route: event.route,
-    rest: event.rest,
     topic: event.topic,
     topicId: event.topicId,
     encoder: event.encoder,
@@ -80,7 +77,7 @@ export function writeWonHead(frame: ByteWriter, event: OutEvent, chosenGroups: r
     headBytes += varintBytes(nameBytes) + nameBytes;
   }
   frame.u8(recordKind.won);
-  frame.varint(headBytes + event.end - event.bodyStart + (event.rest?.length ?? 0));
+  frame.varint(headBytes + event.end - event.bodyStart);
   frame.varint(chosenGroups.length);
   for (const group of chosenGroups) frame.text(group);
 }

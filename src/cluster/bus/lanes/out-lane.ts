@@ -192,7 +192,7 @@ export class OutLane implements LaneStreamOwner {
     this.accepted += event.count;
     if (event.won !== undefined) this.#tenantCharges.add(number, event.topic, event.won.length);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
-    this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
+    this.#unsentBytes += event.end - event.start;
     // Write early in a long turn, so that the link can send and the peer can read while this side keeps publishing.
     if (this.#unsentBytes >= eagerFlushBytes && this.#stream?.isReady === true) this.#writeFrames();
     return true;
@@ -220,8 +220,7 @@ export class OutLane implements LaneStreamOwner {
    * (`bytes`), and any one of them retains all of it. So the first event of a chunk counts for the whole chunk, and the
    * others only for their overhead. A chunk above `retainedBytesMax` has only one event.
    */
-  #retainedBytesOf({ bytes, count, rest: externalValue }: OutEvent): number {
-    if (externalValue !== undefined) return eventOverheadBytes + bytes.length + externalValue.length;
+  #retainedBytesOf({ bytes, count }: OutEvent): number {
     if (bytes === this.#lastChargedChunk) return count * eventOverheadBytes;
     if (bytes.length <= retainedBytesMax) this.#lastChargedChunk = bytes;
     return count * eventOverheadBytes + bytes.length;

@@ -1,9 +1,9 @@
 import { findDataError } from '../../../base/data.ts';
 import { errorText, withoutCode } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
+import { isHeavy } from '../../../base/heap-bytes.ts';
 import type { Codec } from '../../../io/codec/api.ts';
 import { toReceived } from '../../../io/codec/data-codec.ts';
-import { isHeavy } from '../../../io/codec/known-bytes.ts';
 import { findClassOf } from '../../../io/codec/register-class.ts';
 
 /**

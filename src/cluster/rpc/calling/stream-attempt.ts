@@ -1,12 +1,9 @@
 import { emptyBytes } from '../../../base/bytes.ts';
-import type { Clock } from '../../../base/clock.ts';
 import type { ErrorOrigin } from '../../../base/error-body.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { PayloadView } from '../../../base/payload-view.ts';
 import type { Codec } from '../../../io/codec/api.ts';
-import { isLongValue, LongValueQueue } from '../../../io/codec/long-value-queue.ts';
 import type { Stream, StreamFault, StreamSink } from '../../link/api.ts';
-import { LinkCodec } from '../link-values.ts';
 import { checkItemSize } from '../payload-size.ts';
 import { decodeData } from '../raw-codec.ts';
 import { type FailedAttempt, toFailedAttempt, type ServerEnd, writeError } from '../remote-error.ts';
@@ -45,7 +42,6 @@ export interface AttemptListener {
 }
 
 interface AttemptContext {
-  readonly clock: Clock;
   readonly origin: ErrorOrigin;
   /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
   readonly findCloseReason?: (() => ServerEnd | undefined) | undefined;
@@ -57,11 +53,6 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   readonly #codec: Codec;
   readonly #node: string;
   readonly #shared: AttemptContext;
-  /**
-   * Decodes large items over several turns of the event loop. Created for the first such item; all later events go
-   * through it, to preserve their order.
-   */
-  #longValueQueue: LongValueQueue | undefined;
   /** Set once, right after the stream was opened. */
   stream: Stream | undefined;
 
@@ -92,41 +83,33 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   }
 
   fail(error: ClusterError): void {
-    this.#longValueQueue?.close();
     // `true`: the handler may have run.
     const { code, data } = writeError(error, true, this.#shared.origin);
     this.stream?.fail(code, data);
   }
 
   cancel(): void {
-    this.#longValueQueue?.close();
     this.stream?.cancel();
     this.stream?.complete();
   }
 
   onNext(payload: PayloadView): void {
-    const codec = this.#codec;
-    if (isLongValue(payload) && codec instanceof LinkCodec) this.#longValueQueue ??= this.#openQueue(codec);
-    if (this.#longValueQueue !== undefined) {
-      this.#longValueQueue.add(payload);
-      return;
-    }
     try {
-      this.#listener.onItem(decodeData(codec, payload));
+      this.#listener.onItem(decodeData(this.#codec, payload));
     } catch (cause) {
-      this.#failAttempt(cause);
+      this.cancel();
+      this.#listener.failed({ error: ClusterError.from(cause, 'protocol'), notExecuted: false, peerFailed: false });
     }
   }
 
   onComplete(): void {
-    if (this.#longValueQueue === undefined) this.#end();
-    else this.#longValueQueue.after(() => this.#end());
+    this.#listener.ended();
+    // The response is complete, so the handler needs no more items from the caller.
+    this.stream?.complete();
   }
 
   onFail(streamError: StreamFault): void {
-    const failure = toFailedAttempt(streamError, this.#node, this.#shared.findCloseReason?.());
-    if (this.#longValueQueue === undefined) this.#listener.failed(failure);
-    else this.#longValueQueue.after(() => this.#listener.failed(failure));
+    this.#listener.failed(toFailedAttempt(streamError, this.#node, this.#shared.findCloseReason?.()));
   }
 
   onCredit(): void {
@@ -135,27 +118,5 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
 
   onCancel(): void {
     this.#listener.onInputCancelled();
-  }
-
-  #openQueue(codec: LinkCodec): LongValueQueue {
-    const take = (value: unknown): void => {
-      try {
-        this.#listener.onItem(value);
-      } catch (cause) {
-        this.#failAttempt(cause);
-      }
-    };
-    return new LongValueQueue(this.#shared.clock, codec, { onValue: take, fail: (cause) => this.#failAttempt(cause) });
-  }
-
-  #end(): void {
-    this.#listener.ended();
-    // The response is complete, so the handler needs no more items from the caller.
-    this.stream?.complete();
-  }
-
-  #failAttempt(cause: unknown): void {
-    this.cancel();
-    this.#listener.failed({ error: ClusterError.from(cause, 'protocol'), notExecuted: false, peerFailed: false });
   }
 }

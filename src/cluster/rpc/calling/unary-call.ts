@@ -4,7 +4,6 @@ import { marksOf } from '../../../base/error-marks.ts';
 import { ClusterError, markAsNotRun } from '../../../base/errors.ts';
 import type { PayloadView } from '../../../base/payload-view.ts';
 import type { Codec } from '../../../io/codec/api.ts';
-import { isLongValue, LongValueQueue, type ValueReceiver } from '../../../io/codec/long-value-queue.ts';
 import type { Timing } from '../../../io/metrics/latency.ts';
 import {
   type Link,
@@ -64,11 +63,6 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   #target: Target | undefined;
   /** The current attempt: a stream to another node, or a local call. `undefined` between attempts. */
   #currentAttempt: Stream | ServedCall | undefined;
-  /**
-   * True while a long response is decoded over several turns of the event loop. The completion of the stream must not
-   * settle the call then.
-   */
-  #isDecoding = false;
   /** The failed attempts. `undefined` until one has failed and is retried. */
   #pastAttempts: PastAttempts | undefined;
   /** Measures the call for the latency metric. */
@@ -128,10 +122,6 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (this.queue === undefined) return;
     this.#markRouteKnown();
     const codec = this.#codec ?? this.#method.codec;
-    if (isLongValue(payload) && codec instanceof LinkCodec) {
-      this.#decodeLongResponse(payload, codec);
-      return;
-    }
     try {
       const value = decodeData(codec, payload);
       this.#releaseInput(codec);
@@ -142,7 +132,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   }
 
   onComplete(): void {
-    if (this.queue !== undefined && this.#currentAttempt !== undefined && !this.#isDecoding) this.#succeed(undefined);
+    if (this.queue !== undefined && this.#currentAttempt !== undefined) this.#succeed(undefined);
   }
 
   onFail(streamError: StreamFault): void {
@@ -321,19 +311,6 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
       this.#onAttemptFailed(ClusterError.from(error, 'invalid-value'), true, false);
       return false;
     }
-  }
-
-  /** Decodes a long response in slices. The call may end meanwhile, by its deadline or its signal. */
-  #decodeLongResponse(payload: PayloadView, codec: LinkCodec): void {
-    this.#isDecoding = true;
-    const receiver: ValueReceiver = {
-      onValue: (value) => this.queue !== undefined && this.#succeed(value),
-      fail: (error) => {
-        this.#isDecoding = false;
-        if (this.queue !== undefined) this.#onAttemptFailed(error, false, false);
-      },
-    };
-    new LongValueQueue(this.#method.shared.clock, codec, receiver).add(payload);
   }
 
   /**

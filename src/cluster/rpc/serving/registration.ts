@@ -19,7 +19,6 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { type AnyMethod, checkRpcName, isSchema, type ServiceContract } from '../contract.ts';
 import type { RpcMetrics } from '../rpc-metrics.ts';
 import type { CallContext, RegisterOptions } from '../service-types.ts';
-import { findPreparation, type Preparation } from './long-inputs.ts';
 
 /** One method that this node serves. */
 export interface ServedMethod {
@@ -45,8 +44,6 @@ export interface ServedMethod {
   /** The state of the method's registration, shared by all its methods. */
   readonly state?: Registration['state'];
   readonly handler: (input: unknown, context: CallContext) => unknown;
-  /** Preprocesses a long input in time slices before the handler gets it. */
-  readonly prepare?: Preparation | undefined;
   /** Metrics: the calls that reached the handler, and those that failed. */
   readonly served: Counter;
   readonly failed: Counter;
@@ -103,7 +100,6 @@ export function createRegistration(
       state,
       // Called on `handlers`, which may be an instance of a class.
       handler: (input, context) => handler.call(handlers, input, context),
-      prepare: findPreparation(handler),
       ...shared.metrics.served(contract.name, name),
     });
   }

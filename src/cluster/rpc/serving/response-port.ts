@@ -1,4 +1,3 @@
-import type { Clock } from '../../../base/clock.ts';
 import type { ClusterError } from '../../../base/errors.ts';
 import type { Link } from '../../link/api.ts';
 
@@ -10,11 +9,6 @@ export interface ResponsePort {
   readonly link?: Link;
   /** Number of items that may be sent now. */
   readonly credit: number;
-  /**
-   * Encodes a large value asynchronously, and resolves with a replacement to pass to `item` or `answer`. Returns
-   * `undefined` if the value can be sent as it is.
-   */
-  encodeAhead?(value: unknown, clock: Clock): Promise<unknown> | undefined;
   /** Sends one of many items. Throws `invalid-value` when the codec refuses it. */
   item(value: unknown): void;
   /** Sends the single response. Throws `invalid-value` when the codec refuses it. */

@@ -3,8 +3,8 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
 import type { PayloadView } from '../../../base/payload-view.ts';
+import { must } from '../../../base/assert.ts';
 import type { Codec } from '../../../io/codec/api.ts';
-import { isLongInput, LongValueQueue } from '../../../io/codec/long-value-queue.ts';
 import {
   type IncomingStream,
   type Interaction,
@@ -29,10 +29,8 @@ import { createRawCodec, decodeData } from '../raw-codec.ts';
 import type { Registration, ServedMethod } from './registration.ts';
 import { writeError } from '../remote-error.ts';
 import { toForeignCodec } from '../foreign-codec.ts';
-import { DecodingSink } from './account-sink.ts';
 import { HandlerQueue } from './handler-queue.ts';
 import type { AccountCall, LinkAccounts } from './link-accounts.ts';
-import { LongInputs } from './long-inputs.ts';
 import { type FoundRoute, RouteCache } from './route-cache.ts';
 import { acceptScalecubeCall, type AdaptingRequest } from './scalecube-call.ts';
 import type { ResponsePort } from './response-port.ts';
@@ -97,7 +95,6 @@ export class RpcServer {
   #revision = 0;
   readonly #rawCodec = createRawCodec();
   readonly #foreignCodecs: readonly Codec[];
-  readonly #longInputs: LongInputs;
   readonly #handlerQueue: HandlerQueue;
   /** Maximum open calls of one account: half of `servedMax`, which leaves capacity for the cluster's own calls. */
   readonly #accountCallsMax: number;
@@ -108,7 +105,6 @@ export class RpcServer {
     this.#deps = deps;
     this.#limits = limits;
     this.#accountCallsMax = Math.ceil(limits.servedMax / 2);
-    this.#longInputs = new LongInputs(deps.shared.clock);
     this.#handlerQueue = new HandlerQueue(deps.shared);
     this.#foreignCodecs = deps.foreignCodecs.map(toForeignCodec);
   }
@@ -253,44 +249,14 @@ export class RpcServer {
     }
   }
 
-  /**
-   * Creates the served call, decodes its input and starts it. Returns the listener for the stream's further frames.
-   * Inputs from accounts, and long inputs, are decoded over several turns of the event loop.
-   */
-  #startCall({ stream, payload }: IncomingStream, method: ServedMethod, request: CallHead, codec: Codec): StreamSink {
+  /** Creates the served call, decodes its input and starts it. Returns the listener for the stream's further frames. */
+  #startCall(incoming: IncomingStream, method: ServedMethod, request: CallHead, codec: Codec): StreamSink {
+    const { stream, payload } = incoming;
+    if (stream.link.peer.account !== undefined && codec instanceof LinkCodec) {
+      return this.#startEdgeCall(incoming, method, request, codec);
+    }
     // A channel whose request has no data begins without an item.
     const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
-    const { account } = stream.link.peer;
-    if (account !== undefined && codec instanceof LinkCodec) {
-      let accountCall: AccountCall | undefined;
-      try {
-        accountCall = this.#deps.accounts?.openCall(account, this.#accountCallsMax, request.headers);
-      } catch (error) {
-        return this.#refuse(stream, ClusterError.from(error, 'overloaded'));
-      }
-      const port = new StreamPort(stream, codec, this.#deps.origin, accountCall);
-      const { shared } = this.#deps;
-      port.call = new ServedCall(accountCall?.toContext(shared) ?? shared, method, request, port);
-      const sink = new DecodingSink(port, port.call, accountCall, (receiver) =>
-        this.#longInputs.open(account, codec, receiver, method.prepare),
-      );
-      sink.start(hasInput ? payload : undefined);
-      return sink;
-    }
-    // Decode a long input in slices. Not for a one-way call, which would be lost if its link ended before it began.
-    if (codec instanceof LinkCodec && method.kind !== 'one-way' && isLongInput(payload, request.headers)) {
-      const { shared, origin } = this.#deps;
-      const port = new StreamPort(stream, codec, origin);
-      port.call = new ServedCall(shared, method, request, port);
-      const sink = new DecodingSink(
-        port,
-        port.call,
-        undefined,
-        (receiver) => new LongValueQueue(shared.clock, codec, receiver),
-      );
-      sink.start(payload);
-      return sink;
-    }
     let input: unknown;
     try {
       if (hasInput) input = decodeData(codec, payload);
@@ -303,6 +269,25 @@ export class RpcServer {
     if (method.kind === 'one-way') this.#handlerQueue.startOneWay(call, input, stream.link.reads);
     else this.#handlerQueue.start(call, input, stream.link.reads);
     return port;
+  }
+
+  /** Like `#startCall`, but charges the call and its values to the account of an edge. */
+  #startEdgeCall({ stream, payload }: IncomingStream, method: ServedMethod, head: CallHead, codec: Codec): StreamSink {
+    const { accounts, shared, origin } = this.#deps;
+    let accountCall: AccountCall | undefined;
+    try {
+      const account = must(stream.link.peer.account, 'the account of an edge');
+      accountCall = accounts?.openCall(account, this.#accountCallsMax, head.headers);
+      const port = new StreamPort(stream, codec, origin, accountCall);
+      const input = method.kind !== 'channel' || payload.dataLength > 0 ? port.read(payload) : undefined;
+      if (input !== undefined) accountCall?.chargeValue(input);
+      port.call = new ServedCall(accountCall?.toContext(shared) ?? shared, method, head, port);
+      port.call.start(input);
+      return port;
+    } catch (error) {
+      accountCall?.end();
+      return this.#refuse(stream, ClusterError.from(error, 'invalid-value'));
+    }
   }
 
   /**

@@ -345,7 +345,7 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
     try {
       const result = this.#isEntered ? pending : this.#enterHandler(await pending);
       const value = await (isObservable(result) ? this.#readLastItem(result) : result);
-      const output = prepareOutput(this.#method, value, this.#port, this.#shared.clock);
+      const output = prepareOutput(this.#method, value);
       // An unnecessary `await` would create two more promises.
       this.#respond(isThenable(output) ? await output : output);
     } catch (error) {

@@ -147,9 +147,7 @@ export class ServedStream implements PumpTarget {
     // until the next item, because its source retains it until then.
     this.#itemMemory?.add(value);
     this.#itemMemory?.markProcessed();
-    return mayWait
-      ? prepareOutput(this.#method, value, this.#port, this.#shared.clock)
-      : prepareOutputSync(this.#method, value);
+    return mayWait ? prepareOutput(this.#method, value) : prepareOutputSync(this.#method, value);
   }
 
   item(value: unknown): void {

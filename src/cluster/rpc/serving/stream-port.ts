@@ -1,17 +1,14 @@
 import { emptyBytes } from '../../../base/bytes.ts';
-import type { Clock } from '../../../base/clock.ts';
 import type { ErrorOrigin } from '../../../base/error-body.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { OutsiderErrors } from '../../../base/outsider-errors.ts';
 import type { PayloadView } from '../../../base/payload-view.ts';
 import { type Codec, lentBytesMax } from '../../../io/codec/api.ts';
-import { encodeLater } from '../../../io/codec/codec-queue.ts';
 import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.ts';
 import { LinkCodec } from '../link-values.ts';
 import { checkItemSize } from '../payload-size.ts';
 import { decodeData, isRawValue } from '../raw-codec.ts';
 import { readError, writeError } from '../remote-error.ts';
-import { creditExceededError } from './account-sink.ts';
 import type { AccountCall } from './link-accounts.ts';
 import type { ResponsePort } from './response-port.ts';
 import type { ServedCall } from './served-call.ts';
@@ -21,13 +18,9 @@ export interface ServingOrigin extends ErrorOrigin {
   readonly outsiderErrors: OutsiderErrors;
 }
 
-/** The result of `encodeAhead`. */
-class EncodedValue {
-  readonly data: Uint8Array;
-
-  constructor(data: Uint8Array) {
-    this.data = data;
-  }
+/** The error of a channel whose caller sends more items than the handler has requested (its credit). */
+function creditExceededError(): ClusterError {
+  return new ClusterError('protocol', 'the caller sent more items than it had credit for');
 }
 
 /** Connects a `ServedCall` to its RSocket stream: encodes what the handler sends, and decodes what the caller sends. */
@@ -62,18 +55,11 @@ export class StreamPort implements ResponsePort, StreamSink {
 
   /** Decodes a value of the caller. Throws if it exceeds the limits of the caller's account. */
   read(payload: PayloadView): unknown {
-    this.#accountCall?.check(payload, this.#codec);
+    // An edge has a `LinkCodec`, which limits its values itself. The hub counts the messages of an edge by their kind.
+    if (this.#accountCall !== undefined && !(this.#codec instanceof LinkCodec)) {
+      this.#accountCall.check(payload, this.#codec);
+    }
     return decodeData(this.#codec, payload);
-  }
-
-  /**
-   * Encodes a large value over several turns of the event loop, so that it does not block the node. Returns `undefined`
-   * if that is not needed. Only the codecs for third-party RSocket clients support it. The codec between nodes need
-   * not: it reuses the original bytes of a large value that an external client has sent.
-   */
-  encodeAhead(value: unknown, clock: Clock): Promise<unknown> | undefined {
-    if (this.#accountCall === undefined || this.#codec.encodeInSlices === undefined) return undefined;
-    return encodeLater(clock, this.#codec, value)?.then((data) => new EncodedValue(data));
   }
 
   item(value: unknown): void {
@@ -100,11 +86,11 @@ export class StreamPort implements ResponsePort, StreamSink {
     let sendsFromBorrowedBuffer = stream.nextLent !== undefined;
     if (sendsFromBorrowedBuffer && isRawValue(codec, value)) {
       data = value;
-    } else if (sendsFromBorrowedBuffer && codec instanceof LinkCodec && !(value instanceof EncodedValue)) {
+    } else if (sendsFromBorrowedBuffer && codec instanceof LinkCodec) {
       data = codec.encodeWithoutCopy(value);
       sendsFromBorrowedBuffer = data.length <= lentBytesMax;
     } else {
-      data = value instanceof EncodedValue ? value.data : codec.encode(value);
+      data = codec.encode(value);
       sendsFromBorrowedBuffer = false;
     }
     checkItemSize(stream, what, data);

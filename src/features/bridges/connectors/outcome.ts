@@ -1,7 +1,5 @@
 import { type Clock, type MonotonicMs, after } from '../../../base/clock.ts';
 import { errorText, withoutCode } from '../../../base/errors.ts';
-import type { Sliced } from '../../../base/time/slices.ts';
-import { finishSoon } from '../../../io/codec/codec-queue.ts';
 import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.ts';
 
 /**
@@ -57,20 +55,6 @@ export class BatchOutcome {
     for (const [index, message] of this.#batch.entries()) {
       try {
         items.push({ index, message, data: convert(message) });
-      } catch (error) {
-        this.#refusals.set(index, errorToRefusal(error));
-      }
-    }
-    return items;
-  }
-
-  /** Like `encode`, for a conversion that pauses within a large message. */
-  async encodeInSlices<Data>(convert: (message: BridgeMessage) => Sliced<Data>): Promise<EncodedMessage<Data>[]> {
-    const items: EncodedMessage<Data>[] = [];
-    for (const [index, message] of this.#batch.entries()) {
-      try {
-        const data = finishSoon(this.#clock, convert(message));
-        items.push({ index, message, data: data instanceof Promise ? await data : data });
       } catch (error) {
         this.#refusals.set(index, errorToRefusal(error));
       }

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../base/errors.ts';
 import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.ts';
-import { findShortJson } from '../../../io/codec/json-writer.ts';
+import { toJson } from '../../../base/plain-json.ts';
 import { isTimeValue } from './values.ts';
 
 /** A time with nanosecond precision. */
@@ -32,7 +32,7 @@ export function readTime(value: unknown): ExactTime {
   if (time !== undefined && Math.abs(time.ms) <= 8.64e15) return time;
   throw new ClusterError(
     'invalid-value',
-    `${findShortJson(value)?.slice(0, 60) ?? 'a long value'} is not a time: give milliseconds since 1970, or ISO 8601`,
+    `${toJson(value).slice(0, 60)} is not a time: give milliseconds since 1970, or ISO 8601`,
   );
 }
 

@@ -2,8 +2,6 @@
 import { isDate, isMap, isPlainObject } from '../../../base/data.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { toJson } from '../../../base/plain-json.ts';
-import type { Sliced } from '../../../base/time/slices.ts';
-import { toJsonInSlices } from '../../../io/codec/json-writer.ts';
 
 /** The fields of an object or map. Throws for other values. */
 export function fieldsOf(value: unknown, what: string): [string, unknown][] {
@@ -34,25 +32,4 @@ export function valueToString(value: unknown): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
   return isTimeValue(value) ? timeToIsoString(Number(value)) : toJson(value);
-}
-
-/** Like `valueToString`, with pauses, for a large value. */
-export function* longValueToString(value: unknown): Sliced<string> {
-  return typeof value === 'string' ? value : yield* toJsonInSlices(value);
-}
-
-/** Number of characters that are converted between two pauses. */
-export const charactersPerSlice = 131_072;
-
-/** Fixed cost of each part of a value, in characters, in addition to its length. */
-export const charactersPerPart = 32;
-
-/** Escapes a long string in chunks. `escape` MUST treat each character independently. */
-export function* escapeInSlices(text: string, escape: (chunk: string) => string): Sliced<string> {
-  let escaped = '';
-  for (let from = 0; from < text.length; from += charactersPerSlice) {
-    yield;
-    escaped += escape(text.slice(from, from + charactersPerSlice));
-  }
-  return escaped;
 }

@@ -6,13 +6,12 @@
  * The topics of this cluster's MQTT clients are under `/mqtt` on the bus. The field `localTopic` names such a topic or
  * filter in MQTT notation.
  */
-import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-within-heap.ts';
 import { bytesToText } from '../../../base/text.ts';
-import type { Sliced } from '../../../base/time/slices.ts';
 import { parsePattern, type TopicPattern, topicSegment } from '../../../base/topic.ts';
 import { isUtf8 } from '../../../io/mqtt/machine/read-fields.ts';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.ts';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
+import { parseLimitedJson } from '../../../base/json-size.ts';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.ts';
 import { type RouteStrings, hashRouteStrings } from '../machine/route-traits.ts';
 import type { Expression, EventFunction } from './field-kinds.ts';
@@ -122,14 +121,8 @@ function readValueFields(fields: Fields, needsDecodedValue: boolean): Omit<Route
 
 const decoders = { bytes: undefined, text: bytesToText, json: decodeJson, auto: decodeAny };
 
-/** Equivalent to the route's `decode`, but parses JSON in time slices. */
-export function* decodeInSlices({ decode }: Route, value: unknown): Sliced<unknown> {
-  if (decode === undefined || !(value instanceof Uint8Array)) return value;
-  return (decode === decoders.text ? undefined : yield* findJsonInSlices(bytesToText(value))) ?? decode(value);
-}
-
 function decodeJson(bytes: Uint8Array): unknown {
-  return parseWithinHeap(bytesToText(bytes));
+  return parseLimitedJson(bytesToText(bytes));
 }
 
 function decodeAny(bytes: Uint8Array): unknown {

@@ -3,7 +3,6 @@
  * QoS, the retain flag and the MQTT 5 properties travel in headers whose names begin with `mqtt-`, and user properties
  * become ordinary headers. A _program_ is application code that uses the bus directly.
  */
-import { isNumberList } from '../../../base/collections/number-list.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { after, type MonotonicMs } from '../../../base/clock.ts';
 import { dataDepthMax } from '../../../base/data.ts';
@@ -11,7 +10,6 @@ import { headersBytesMax, headersMax, waitMaxMs } from '../../../base/limits.ts'
 import { toOwnName } from '../../../base/tenant-names.ts';
 import { stringify } from '../../../base/plain-json.ts';
 import { textToBytes, utf8Length } from '../../../base/text.ts';
-import { shareOfHeap } from '../../../base/heap-table.ts';
 import { Message } from '../../../io/mqtt/machine/message.ts';
 import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.ts';
 import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.ts';
@@ -111,8 +109,8 @@ function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
   return all.length <= headersMax && bytes <= headersBytesMax;
 }
 
-/** Converts an event from a program or another node to a message. `payload`, if given, is its already encoded value. */
-export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs, payload?: Uint8Array): Message {
+/** Converts an event from a program or another node to a message. */
+export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs): Message {
   const { headers, value } = event;
   const qos = parseQos(headers['mqtt-qos']);
   const retain = headers['mqtt-retain'] === '1';
@@ -120,7 +118,7 @@ export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs,
   return new Message({
     topic,
     // A QoS 0 message without the retain flag is never stored, so its bytes need no copy.
-    payload: payload ?? (qos === 0 && !retain && value instanceof Uint8Array ? value : valueToPayload(value)),
+    payload: qos === 0 && !retain && value instanceof Uint8Array ? value : valueToPayload(value),
     qos,
     retain,
     properties: hasProperties(headers) ? headersToProperties(headers) : undefined,
@@ -145,19 +143,18 @@ export function valueToPayload(value: unknown): Uint8Array {
   return value === undefined ? emptyBytes : textToBytes(stringify(value));
 }
 
-/**
- * Whether an object or array contains so many bytes that serializing it would not fit into the heap. `valueToPayload`
- * writes each byte as a JSON number, which temporarily takes up to 64 bytes of memory.
- */
-export function hasTooManyBytes(value: unknown, heapLimitBytes: number): boolean {
-  return !(value instanceof Uint8Array) && 64 * countBytes(value, 0) > shareOfHeap('bytesAsJson', heapLimitBytes);
+/** Maximum total length of the typed arrays inside an object of an edge. JSON takes a number for each of their items. */
+const nestedBytesMax = 1_048_576;
+
+/** Whether an object or array contains so many bytes that `valueToPayload` would take too long. */
+export function hasTooManyBytes(value: unknown): boolean {
+  return !(value instanceof Uint8Array) && countBytes(value, 0) > nestedBytesMax;
 }
 
 /** Counts the elements of all typed arrays inside a value. */
 function countBytes(value: unknown, depth: number): number {
   if (typeof value !== 'object' || value === null || depth > dataDepthMax) return 0;
   if (ArrayBuffer.isView(value)) return Number(Reflect.get(value, 'length') ?? 0);
-  if (Array.isArray(value) && isNumberList(value)) return 0;
   let count = 0;
   if (Array.isArray(value)) for (let at = 0; at < value.length; at += 1) count += countBytes(value[at], depth + 1);
   else for (const name in value) count += countBytes(Reflect.get(value, name), depth + 1);

@@ -1,6 +1,6 @@
 import { readField } from '../../../base/errors.ts';
 import { hasFields } from '../../../base/value-paths.ts';
-import { isHeavy } from '../../../io/codec/known-bytes.ts';
+import { isHeavy } from '../../../base/heap-bytes.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,7 +1,6 @@
 import type { Variables } from '../../../config/field.ts';
 import { errorText } from '../../../base/errors.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
-import { parseJsonInSlices } from '../../../base/sliced-json.ts';
 import { joinSteps, type Sliced } from '../../../base/time/slices.ts';
 import type { ProductModel, ThingModel } from '../api/product.ts';
 import { productFields } from '../products/product-fields.ts';
@@ -75,16 +74,16 @@ function merge<T extends object>(base: T | undefined, overrides: T | undefined):
 function* readModelField(field: DocumentField): Sliced<ThingModel> {
   if (field.value === undefined) return {};
   const parts: (readonly DocumentField[])[] = [];
-  for (const item of field.items()) parts.push((yield* parseIfJsonString(item)).items());
+  for (const item of field.items()) parts.push(parseIfJsonString(item).items());
   const model = yield* findForeignModel(parts.flat());
   if (model === undefined) throw field.error('give a thing model of JetLinks or Aliyun, or DTDL 2');
   return model;
 }
 
-function* parseIfJsonString(field: DocumentField): Sliced<DocumentField> {
+function parseIfJsonString(field: DocumentField): DocumentField {
   if (typeof field.value !== 'string') return field;
   try {
-    return new DocumentField(yield* parseJsonInSlices(field.value), ['model']);
+    return new DocumentField(JSON.parse(field.value), ['model']);
   } catch (error) {
     throw field.error(`give JSON, as in !file model.json: ${errorText(error)}`);
   }
@@ -101,7 +100,7 @@ function* findForeignModel([first, ...others]: readonly DocumentField[]): Sliced
   }
   if (others.length > 0) return undefined;
   // The export of a whole JetLinks product contains the model as a JSON string.
-  const root = first.at('metadata').given === undefined ? first : yield* parseIfJsonString(first.at('metadata'));
+  const root = first.at('metadata').given === undefined ? first : parseIfJsonString(first.at('metadata'));
   const members = ['properties', 'events', 'functions', 'services']
     .map((name) => root.at(name))
     .filter(({ value }) => Array.isArray(value))

@@ -3,7 +3,6 @@ import { heapCosts, type Payer } from '../../../cluster/access/machine/quotas.ts
 import { throwRefusal, type Usage } from '../../../cluster/access/usage.ts';
 import { toHeapBytes } from '../../../base/heap-bytes.ts';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
-import { findDecodedSize } from '../../../io/codec/sliced-reader.ts';
 
 /** Estimated memory of an open request, in addition to its value. */
 const requestBytes = 2048;
@@ -36,8 +35,7 @@ export interface EdgeQuotas {
 export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
   const codec = payer.quotas.messageBytesMax === undefined ? undefined : createMsgpackCodec();
   // Without a size quota the size is not needed, so the value is not encoded.
-  const sizeOf = (value: unknown): number =>
-    codec === undefined ? 0 : (findDecodedSize(value) ?? codec.encode(value).length);
+  const sizeOf = (value: unknown): number => codec?.encode(value).length ?? 0;
   return {
     connect: (close) => {
       throwRefusal(usage.findRefusal(payer, 'connections'));

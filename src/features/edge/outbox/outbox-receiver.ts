@@ -4,7 +4,7 @@ import { toHeapBytes } from '../../../base/heap-bytes.ts';
 import type { Principal } from '../../../cluster/access/principal.ts';
 import { isLabelSelector } from '../../../cluster/access/scope.ts';
 import { outdatedHeader, outdatedLengthMax, receivedHeader } from '../../../cluster/access/system-names.ts';
-import type { PackedPublishOptions } from '../../../cluster/bus/publish-options.ts';
+import type { PublishOptions } from '../../../cluster/bus/api.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
 import { perNode } from '../../../host/host-of.ts';
 import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
@@ -15,7 +15,7 @@ import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-me
 export interface AdmittedEvent {
   readonly topic: string;
   readonly value: unknown;
-  readonly options: PackedPublishOptions;
+  readonly options: PublishOptions;
 }
 
 /** The live link on which an `OutboxReceiver` receives. */
@@ -177,7 +177,7 @@ export class OutboxReceiver {
 }
 
 /** Adds the headers of an event that has waited at its edge or in transit. */
-function withDelay(options: PackedPublishOptions, receivedMs: number, outdated?: string): PackedPublishOptions {
+function withDelay(options: PublishOptions, receivedMs: number, outdated?: string): PublishOptions {
   const headers: Record<string, string> = { ...options.headers, [receivedHeader]: String(Math.round(receivedMs)) };
   if (outdated !== undefined) headers[outdatedHeader] = outdated;
   return { ...options, headers };

@@ -116,12 +116,7 @@ export class InboxReader {
             throw new ClusterError('conflict', 'another leader has compacted the inbox');
           }
           if (this.#compactor.active.isFull(this.#parts.sizes.bufferBytes)) await this.#flushFullBuffer();
-          // Decodes a very large record in time slices, so that `#applyBatch` does not block the event loop.
-          await streams.streams.readingCapacity?.prepareLarge(
-            this.#reader,
-            [batch],
-            () => !this.#leaderEnded.cancelled,
-          );
+          await streams.streams.readingCapacity?.waitIfLarge([batch]);
           if (this.#leaderEnded.cancelled) return;
           this.#applyBatch(batch);
           await this.#pause();

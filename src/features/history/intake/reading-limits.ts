@@ -1,6 +1,6 @@
 import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
 import { isWellFormed, utf8Length } from '../../../base/text.ts';
-import { findShortJson } from '../../../io/codec/json-writer.ts';
+import { toJson } from '../../../base/plain-json.ts';
 import type { HistoryValue } from '../api.ts';
 
 /**
@@ -72,7 +72,9 @@ export function isShortText(text: string): boolean {
 
 /** Returns the JSON of a value if it has at most `textBytesMax` bytes. A much larger value is not serialized at all. */
 export function findStorableJson(value: unknown): string | undefined {
-  // `findShortJson` stops after this many steps of work, and one byte of JSON takes fewer than two steps.
-  const json = findShortJson(value, 2 * readingLimits.textBytesMax);
-  return json !== undefined && isShortText(json) ? json : undefined;
+  // One byte of JSON stands for far fewer than 64 bytes of heap.
+  const heapBytesMax = 64 * readingLimits.textBytesMax;
+  if (estimateMutableBytes(value, heapBytesMax, true) > heapBytesMax) return undefined;
+  const json = toJson(value);
+  return isShortText(json) ? json : undefined;
 }

@@ -1,4 +1,3 @@
-import type { Sliced } from '../../../base/time/slices.ts';
 import type { HistoryAggregate, HistoryAnswer, HistoryValue } from '../api.ts';
 import { aggregateNames } from './query-fields.ts';
 
@@ -21,13 +20,4 @@ export function* resultToRows({ timesMs, series }: HistoryAnswer): Generator<His
       yield row;
     }
   }
-}
-
-const rowsPerSlice = 4096;
-
-/** Collects the rows of `resultToRows` in a list, and yields regularly. */
-export function* listRowsInSlices(result: HistoryAnswer): Sliced<HistoryRow[]> {
-  const rows: HistoryRow[] = [];
-  for (const row of resultToRows(result)) if (rows.push(row) % rowsPerSlice === 0) yield;
-  return rows;
 }

@@ -9,7 +9,6 @@ import { ClusterError } from '../../../base/errors.ts';
 import { endTurnWith, type Sliced } from '../../../base/time/slices.ts';
 import type { FinishedResults, UnfinishedEvaluation, WorkMeter } from '../../../expression/work-meter.ts';
 import { NodeTurn, turnSteps } from './node-turn.ts';
-import { packResult } from './pack-result.ts';
 
 /**
  * Steps that each event may use without drawing on the shared budget. A typical event therefore never waits, however
@@ -216,7 +215,7 @@ export class RuleScheduler {
       while (result instanceof Paused) {
         const { unfinished } = result;
         if (unfinished !== undefined) {
-          cachedResults.set(unfinished.expression, yield* unfinished.finish(packResult));
+          cachedResults.set(unfinished.expression, yield* unfinished.finish());
           yield;
         }
         this.#eventStepsLeft = stepsPerRepetition;

@@ -1,9 +1,7 @@
 import { expectedOf } from '../../../config/field-errors.ts';
 import type { Shape } from '../../../config/field.ts';
-import type { Clock } from '../../../base/clock.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { toJson } from '../../../base/plain-json.ts';
-import { writeResponseJson } from '../../../io/codec/json-writer.ts';
 import type { HttpResponse } from '../api/rule-services.ts';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.ts';
 import type { FileField, FileMap } from '../fields/file-field.ts';
@@ -90,7 +88,7 @@ export async function sendRequest(
 ): Promise<HttpResponse> {
   const services = servicesOf(context);
   const { method, timeoutMs } = target;
-  const { body, headers } = await encodeBody(context.clock, value);
+  const { body, headers } = encodeBody(value);
   const id = findActionId(context, message);
   if (id !== undefined) headers['idempotency-key'] = encodeURI(id);
   const { traceparent = '' } = message.headers;
@@ -114,14 +112,11 @@ export async function sendRequest(
   throw new ClusterError(code, `the server answered ${method} with status ${status}: ${reason}`, { details });
 }
 
-async function encodeBody(
-  clock: Clock,
-  value: unknown,
-): Promise<{ body: string | Uint8Array | undefined; headers: Record<string, string> }> {
+function encodeBody(value: unknown): { body: string | Uint8Array | undefined; headers: Record<string, string> } {
   if (value === undefined) return { body: undefined, headers: {} };
   if (typeof value === 'string') return { body: value, headers: { 'content-type': 'text/plain; charset=utf-8' } };
   if (value instanceof Uint8Array) return { body: value, headers: { 'content-type': 'application/octet-stream' } };
-  return { body: await writeResponseJson(clock, value), headers: { 'content-type': 'application/json' } };
+  return { body: toJson(value), headers: { 'content-type': 'application/json' } };
 }
 
 /** Reads the URL. The host must not contain expressions, so that no device can choose where a request goes. */

@@ -317,7 +317,7 @@ export class MemberSession implements LocalMember {
   }
 
   /**
-   * Decodes a large chunk asynchronously and passes it on. It is dropped if the session ends or rejoins meanwhile,
+   * Decodes a large chunk in its own turn and passes it on. It is dropped if the session ends or rejoins meanwhile,
    * because the leader then redelivers it.
    */
   async #emitLargeChunk(
@@ -328,7 +328,7 @@ export class MemberSession implements LocalMember {
     const isCurrent = (): boolean => this.#queue[0] === deliveries;
     this.#isDecoding = true;
     try {
-      await capacity.decodeLarge(this.#reader.decodeLargeRecord(chunk, isCurrent));
+      await capacity.waitForBudget(countBytes(chunk));
       if (isCurrent()) this.#emitChunk(chunk, deliveries.attempts);
     } catch (error) {
       if (isCurrent()) this.#disconnect(ClusterError.from(error, 'internal'));

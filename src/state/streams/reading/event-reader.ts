@@ -1,9 +1,7 @@
 import { ClusterError } from '../../../base/errors.ts';
-import type { Sliced } from '../../../base/time/slices.ts';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
 import { readMissedHead, type RecordHead, RecordHeadReader } from '../machine/record-head.ts';
 import type { LaneDecoder } from '../../../io/codec/api.ts';
-import { rememberBytes } from '../../../io/codec/known-bytes.ts';
 import type { LogBatch } from '../../../io/storage/log.ts';
 import type { StreamEvent, StreamGap } from '../api.ts';
 
@@ -12,7 +10,7 @@ const noCaptures: Readonly<Record<string, string>> = Object.freeze({});
 const undecodable = Symbol('undecodable');
 
 /** Decodes the values of records. */
-export type ValueDecoder = Pick<LaneDecoder, 'decode' | 'decodeInSlices'>;
+export type ValueDecoder = Pick<LaneDecoder, 'decode'>;
 
 /**
  * Decodes the stored records of a stream into the events and gaps that a program gets. Use one instance per reader or
@@ -23,8 +21,6 @@ export class EventReader {
   readonly #ifUndecodable: 'throw' | 'gap';
   readonly #heads: Pick<RecordHeadReader, 'read'>;
   readonly #cursor = new RecordCursor();
-  /** The value that `decodeLargeRecord` has decoded ahead. */
-  #largeValue: { readonly sequence: number; readonly value: unknown } | undefined;
 
   /**
    * `ifUndecodable` says whether a value that cannot be decoded throws or becomes a gap. If `readsHeads` is false, the
@@ -39,41 +35,6 @@ export class EventReader {
   /** The stored size of the current event's value, valid during `onEvent`. */
   get valueBytes(): number {
     return this.#cursor.valueEnd - this.#cursor.valueStart;
-  }
-
-  /**
-   * Decodes a large record ahead of `read`, without blocking the event loop: the caller can pause at each `yield`.
-   * `slice` MUST contain just that one record, apart from gaps, and its batches MUST be the next ones passed to `read`.
-   *
-   * A node decodes one large record at a time. So the work stops as soon as `isNeeded` returns false, and other readers
-   * need not wait for a value that nobody will use.
-   */
-  *decodeLargeRecord(slice: readonly LogBatch[], isNeeded: () => boolean): Sliced<void> {
-    const batch = slice.find(({ kind }) => kind === 'records');
-    const work = batch === undefined ? undefined : this.#decodeAhead(batch);
-    while (isNeeded() && work?.next().done === false) yield;
-  }
-
-  *#decodeAhead(batch: LogBatch): Sliced<void> {
-    if (batch.kind === 'gap') return;
-    const cursor = this.#cursor;
-    cursor.open(batch);
-    if (!cursor.move()) return;
-    const { bytes, headersStart, valueStart, valueEnd, sequence } = cursor;
-    const head = this.#heads.read(bytes, headersStart, valueStart);
-    // A head with `missed` is not an event, but marks a period in which the stream recorded nothing.
-    if (head === undefined || head.missed !== undefined) return;
-    try {
-      const encoded = bytes.subarray(valueStart, valueEnd);
-      const work = this.#decoder.decodeInSlices?.(encoded);
-      if (work === undefined) return;
-      const value = yield* work;
-      // Cache the encoded form of the value, so that forwarding it need not encode it again.
-      yield* rememberBytes(value, encoded, true);
-      this.#largeValue = { sequence, value };
-    } catch (cause) {
-      this.#largeValue = { sequence, value: this.#onUndecodable(sequence, cause) };
-    }
   }
 
   /** Passes the events and gaps of a batch to the callbacks, in order. */
@@ -118,18 +79,11 @@ export class EventReader {
 
   #decode(): unknown {
     const { bytes, valueStart, valueEnd, sequence } = this.#cursor;
-    const largeValue = this.#largeValue;
-    this.#largeValue = undefined;
-    if (largeValue?.sequence === sequence) return largeValue.value;
     try {
       return this.#decoder.decode(bytes, valueStart, valueEnd);
     } catch (cause) {
-      return this.#onUndecodable(sequence, cause);
+      if (this.#ifUndecodable === 'gap') return undecodable;
+      throw new ClusterError('invalid-value', `record ${sequence} cannot be decoded`, { cause });
     }
-  }
-
-  #onUndecodable(sequence: number, cause: unknown): typeof undecodable {
-    if (this.#ifUndecodable === 'gap') return undecodable;
-    throw new ClusterError('invalid-value', `record ${sequence} cannot be decoded`, { cause });
   }
 }

@@ -1,14 +1,12 @@
 import type { Clock } from '../../../base/clock.ts';
-import { type Sliced, SliceQueue } from '../../../base/time/slices.ts';
 import { TurnBudget } from '../../../base/time/turn-budget.ts';
 import { shareOfHeap } from '../../../base/heap-table.ts';
 import type { LogBatch } from '../../../io/storage/log.ts';
 import { countBytes, sliceBytesMax } from './cut-batches.ts';
-import type { EventReader } from './event-reader.ts';
 
 /**
  * Stored bytes that may be decoded in one turn of the event loop, in which the values are often encoded again too. A
- * larger record is decoded incrementally.
+ * larger record gets a turn of its own.
  */
 export const turnBytes = 65_536;
 /** Heap bytes per stored byte after decoding, for a value that consists of empty objects. */
@@ -16,22 +14,18 @@ const decodedFactor = 64;
 
 /**
  * Limits how much the stream readers of one node decode, because decoded values take far more heap than their records,
- * and decoding blocks the event loop. There are three limits:
+ * and decoding blocks the event loop. There are two limits:
  *
- * - Each turn of the event loop decodes at most `turnBytes`.
- * - Larger records are decoded incrementally, and one at a time, because a value's memory cannot be counted before its
- *   decoding has ended.
+ * - Each turn of the event loop decodes about `turnBytes`, or one larger record.
  * - While readers hold many decoded events (`isTight`), they decode single records instead of groups (*slices*).
  */
 export class ReadingCapacity {
   readonly #budget: TurnBudget;
-  readonly #largeRecordQueue: SliceQueue;
   readonly #heldBytesMax: number;
   #heldBytes = 0;
 
   constructor(clock: Clock, heapLimitBytes: number) {
     this.#budget = new TurnBudget(clock, turnBytes);
-    this.#largeRecordQueue = new SliceQueue(clock);
     this.#heldBytesMax = shareOfHeap('streamReaders', heapLimitBytes) / decodedFactor;
   }
 
@@ -45,16 +39,10 @@ export class ReadingCapacity {
     return this.#budget.runLater(bytes, () => undefined);
   }
 
-  /** Decodes a large record incrementally, after those of other readers. */
-  decodeLarge(work: Sliced<void>): Promise<void> {
-    return this.#largeRecordQueue.run(work);
-  }
-
-  /**
-   * If `slice` is a large record, returns a promise that resolves when `EventReader.decodeLargeRecord` has decoded it.
-   */
-  prepareLarge(reader: EventReader, slice: readonly LogBatch[], isNeeded: () => boolean): Promise<void> | undefined {
-    return countBytes(slice) > turnBytes ? this.decodeLarge(reader.decodeLargeRecord(slice, isNeeded)) : undefined;
+  /** Like `waitForBudget`, for a reader that paces itself except for large records. */
+  waitIfLarge(slice: readonly LogBatch[]): Promise<void> | undefined {
+    const bytes = countBytes(slice);
+    return bytes > turnBytes ? this.waitForBudget(bytes) : undefined;
   }
 
   /**

@@ -130,9 +130,8 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
       }
       const bytes = countBytes(slice);
       const { capacity } = this.#parts;
-      const isOpen = (): boolean => !this.#isClosed;
       // The node's readers share a decoding budget, so this slice may have to wait for a later turn of the event loop.
-      const wait = capacity?.prepareLarge(this.#reader, slice, isOpen) ?? capacity?.waitForBudget(bytes);
+      const wait = capacity?.waitForBudget(bytes);
       if (wait !== undefined) await wait;
       if (this.#isClosed) return false;
       const events: StreamEvent[] = [];

@@ -50,23 +50,6 @@ describe('bus/in-lane', () => {
     assert.deepEqual(items.slice(3), [['handled 3'], ['end']]);
   });
 
-  it('acknowledges a long event after it is decoded, and delivers it immediately when the lane ends', () => {
-    const sim = new Simulator({ seed: 1 });
-    const { sink, items } = openLane(sim);
-    const long = 'a'.repeat(300_000);
-    sink.onNext(frameOf(1, 1, long));
-    sink.onNext(frameOf(1, 2));
-    assert.deepEqual(items, [['resume']]);
-    sim.run(0);
-    assert.deepEqual(items.slice(1), [
-      ['handled 1', 'ack 1'],
-      ['handled 2', 'ack 2'],
-    ]);
-    sink.onNext(frameOf(1, 3, long));
-    sink.onComplete();
-    assert.deepEqual(items.slice(3), [['handled 3', 'ack 3'], ['end']]);
-  });
-
   it('acknowledges after 512 KiB, although the events are few', () => {
     const { sink, items } = openLane(new Simulator({ seed: 1 }));
     for (let number = 1; number <= 70; number += 1) sink.onNext(frameOf(1, number, 'a'.repeat(16_384), 0));
@@ -107,10 +90,6 @@ function openLane(
     {
       clock: sim,
       slices: new SliceQueue(sim),
-      decodeAhead: function* decode() {
-        yield;
-        return { value: 1 };
-      },
       onError: (error) => assert.ifError(error),
       onEvent: () => gates[next++] ?? handledCode.done,
       findLoad: () => undefined,

@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { retainedBytesMax } from '../../../../src/base/bytes.ts';
-import { finishNow } from '../../../../src/base/time/slices.ts';
-import { rememberBytes } from '../../../../src/io/codec/known-bytes.ts';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 import type { Connection, Connections } from '../../../../src/io/transport/connections.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
 
@@ -19,12 +16,11 @@ describe('events that a lane sends without copying them', () => {
     });
     await cluster.pass(2000);
     const long = '0123456789a'.repeat(Math.ceil(retainedBytesMax / 10));
-    const known = { long: long.repeat(2) };
-    finishNow(rememberBytes(known, createMsgpackCodec().encode(known), false));
+    const object = { long: long.repeat(2) };
     const values = [
       'first',
       long,
-      known,
+      object,
       { id: 1 },
       { id: 2 },
       `${long}!`,
@@ -51,9 +47,8 @@ describe('events that a lane sends without copying them', () => {
       cluster.node('b').bus.subscribe('/n', ({ value }) => void got.push(value), options);
       await cluster.pass(2000);
       const long = '0123456789a'.repeat(Math.ceil(retainedBytesMax / 10));
-      const known = { long };
-      finishNow(rememberBytes(known, createMsgpackCodec().encode(known), false));
-      for (const [round, value] of [known, long].entries()) {
+      const object = { long };
+      for (const [round, value] of [object, long].entries()) {
         const values = ['before', value, 'after'];
         cluster.network.faults.cutStreams('a');
         for (const one of values) bus.publish('/n', one);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.ts';
-import { call, channel, defineService, stream as streamMethod } from '../../../../src/cluster/rpc/contract.ts';
+import { call, channel, defineService } from '../../../../src/cluster/rpc/contract.ts';
 import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/api.ts';
 import { GuestLinks } from '../../../../src/cluster/link/guest-links.ts';
 import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.ts';
@@ -111,25 +111,6 @@ describe('an RSocket client of another library', () => {
     const texts = [await ask(link, 'db/bug'), await ask(link, 'db/full')].join();
     assert.match(texts, /"remote".*"logId":"\w{8}".*"conflict".*sold out/);
     assert.doesNotMatch(texts, /ann@/);
-  });
-
-  it('receives a large item that was encoded in slices, in order', async () => {
-    const items = [1, Array.from({ length: 30_000 }, () => ({})), 2];
-    node.rpc.register(defineService('feed', { version: '1.0.0', methods: { all: streamMethod() } }), {
-      all: () => items,
-    });
-    const link = await connect({ account: 'java' });
-    const encode = mock.method(foreignJsonCodec, 'encode');
-    const [texts] = open(link, 'feed/all', { interaction: 'stream' });
-    await cluster.until(() => texts.length === items.length).finally(() => encode.mock.restore());
-    assert.deepEqual(
-      texts,
-      items.map((item) => JSON.stringify(item)),
-    );
-    assert.deepEqual(
-      encode.mock.calls.map((made) => made.arguments[0]),
-      [1, 2],
-    );
   });
 
   function serveWaiting(): { readonly begun: TurnCounter; readonly aborted: TurnCounter; readonly inputs: unknown[] } {

@@ -324,6 +324,21 @@ describe('the outbox of an edge @slow', () => {
     assert.deepEqual(numbers, upTo(3));
   });
 
+  it('continues after a stored report that has too many parts for the hub', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    const numbers = collectNumbers(site.hub);
+    await site.report('leak/k1', { n: 0 }, 1000);
+    site.cluster.network.faults.isolate('edge');
+    await site.cluster.pass(45_000);
+    const parts = Array.from({ length: 500_000 }, () => ({}));
+    site.edge.bus.publish(reports.replace('*', 'k1'), { properties: { n: -1 }, parts });
+    await site.report('leak/k1', { n: 1 });
+    await site.mend();
+    await site.report('leak/k1', { n: 2 }, 20_000);
+    assert.deepEqual(numbers, upTo(3));
+  });
+
   it('warns when its limit has cost reports', async () => {
     const site = new EdgeSite();
     await site.start();

@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict';
-import { mock } from 'node:test';
 import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.ts';
 import { checkPoint } from '../../../../src/features/history/query/check-point.ts';
-import { LayoutDecoder } from '../../../../src/io/codec/layout-decoder.ts';
-import { LoneHistory } from '../embedded/lone-history.ts';
 
 const report = '/device/a/1/message/property/report';
 
@@ -20,7 +17,6 @@ function take(topic: string, value: unknown) {
 }
 
 describe('a heavy value for a history', () => {
-  afterEach(() => mock.restoreAll());
   const list = makeList();
 
   it('is rejected as the properties of a report or a point', () => {
@@ -42,21 +38,5 @@ describe('a heavy value for a history', () => {
     const points = Array.from({ length: 16_385 }, (_, timeMs) => ({ timeMs, properties: { a: 1 } }));
     assert.equal(take(topic, { points: points.slice(1) }).points.length, 16_384);
     assert.deepEqual(take(topic, { points }).drops, ['16385: its value has no list of valid points, or too many']);
-  });
-
-  it('is decoded in slices, and the reports around it keep their order @slow', async () => {
-    const history = new LoneHistory();
-    history.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 2 ** 28 });
-    await history.start();
-    const decode = mock.method(LayoutDecoder.prototype, 'decode');
-    const wave = Array.from({ length: 10_000 }, (_, at) => at + 0.5);
-    for (const n of [1, 2, 3]) history.node.bus.publish(report, { properties: { n }, wave: n === 2 ? wave : [] });
-    await history.cluster.pass(1000);
-    const points = await history.points(['a/1']);
-    assert.deepEqual(
-      points.map(({ properties }) => properties),
-      [{ n: 1 }, { n: 2 }, { n: 3 }],
-    );
-    assert.ok(decode.mock.calls.every(({ arguments: [, from, to] }) => to - from < 65_536));
   });
 });

@@ -6,8 +6,6 @@ import type { RuleExtensions, RuleStep, RuleValue } from '../../../../src/featur
 import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.ts';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.ts';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.ts';
-import { packKnown } from '../../../../src/io/codec/known-bytes.ts';
-import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 import type { SinkClaim, Sinks } from '../../../../src/state/sinks/api.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 import { head, LocalRule } from '../state/local-rule.ts';
@@ -82,20 +80,6 @@ describe("long work in an operator's rule", () => {
     for (const value of [[1], long, [1, 2], long, [1, 2, 3]]) bus.publish('/in', value);
     await settle();
     assert.deepEqual(seen, [1, 2000, 2, 2000, 3]);
-  });
-
-  it('encodes a large result in slices, leaving nothing for one blocking step', async () => {
-    const { bus, seen, settle } = await startRules(
-      `{ name: r, from: /in, select: 'value.map(x, {"at": x})', to: /out }`,
-      {},
-    );
-    bus.publish('/in', numbers(20_000));
-    await settle();
-    const bytes = packKnown(seen[0]) ?? assert.fail('its bytes are not known');
-    assert.deepEqual(
-      createMsgpackCodec().decode(bytes),
-      numbers(20_000).map((at) => ({ at })),
-    );
   });
 
   it('does not delay the cheap events of another rule', async () => {

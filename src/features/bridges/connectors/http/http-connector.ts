@@ -2,6 +2,7 @@ import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { LimitedLog } from '../../../../base/limited-log.ts';
+import { textToBytes } from '../../../../base/text.ts';
 import type {
   BridgeContext,
   BridgeEnd,
@@ -12,8 +13,6 @@ import type {
 } from '../../api/bridge.ts';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.ts';
 import { type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.ts';
-import { finishSoon } from '../../../../io/codec/codec-queue.ts';
-import { textToBytesInSlices } from '../../../../io/codec/utf8-builder.ts';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.ts';
 import { type HttpResponse, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.ts';
 import { clickHouseToken } from './clickhouse-token.ts';
@@ -210,10 +209,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     outcome: BatchOutcome,
     round = 1,
   ): Promise<Refusal | undefined> => {
-    const uncompressed = await finishSoon(
-      context.clock,
-      textToBytesInSlices(format.join(items.map(({ data }) => data))),
-    );
+    const uncompressed = textToBytes(format.join(items.map(({ data }) => data)));
     const ids = items.map(({ message }) => message.id);
     const signature = secret === undefined ? {} : signWebhook(uncompressed, ids, secret, context.clock.wallMs());
     const body = isCompressed ? await compress(uncompressed) : uncompressed;
@@ -229,10 +225,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       // After a type conflict, the format may learn the server's type. The items are then encoded and posted again.
       const conflict = round < conflictPostsMax ? format.adaptToTypeConflict?.(response.text) : undefined;
       if (conflict === undefined) return refusal;
-      const adapted: EncodedMessage<string>[] = [];
-      for (const item of items) {
-        adapted.push({ ...item, data: await finishSoon(context.clock, format.encode(item.message, query)) });
-      }
+      const adapted = items.map((item) => ({ ...item, data: format.encode(item.message, query) }));
       if (adapted.every(({ data }, at) => data === items[at]?.data)) return refusal;
       log.warn('a bridge rounds a long integer or leaves out a path, to keep the type that the server has', {
         conflict,
@@ -254,7 +247,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
 }
 
 interface BatchPoster {
-  readonly encode: (message: EncodedMessage<string>['message']) => ReturnType<HttpSettings['format']['encode']>;
+  readonly encode: (message: EncodedMessage<string>['message']) => string;
   readonly post: (items: readonly EncodedMessage<string>[], outcome: BatchOutcome) => Promise<Refusal | undefined>;
   readonly close: () => Promise<void>;
 }
@@ -265,7 +258,7 @@ function createBatchLink(context: BridgeContext, { encode, post, close }: BatchP
   return {
     async send(batch) {
       const outcome = new BatchOutcome(batch, context);
-      const items = await outcome.encodeInSlices(encode);
+      const items = outcome.encode(encode);
       let acceptedRequests = 0;
       await outcome.send(items, async (subset) => {
         const refusal = await post(subset, outcome).catch(connectionResetToRefusal);

@@ -1,6 +1,5 @@
 import { ClusterError, readField } from '../../../../base/errors.ts';
-import type { Sliced } from '../../../../base/time/slices.ts';
-import { toJsonInSlices } from '../../../../io/codec/json-writer.ts';
+import { toJson } from '../../../../base/plain-json.ts';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.ts';
 import { requireString, forwardOf } from '../clients.ts';
 import type { Refusal } from '../outcome.ts';
@@ -15,11 +14,8 @@ import { elasticsearchFields, ndjsonFields } from '../options.ts';
  */
 export interface HttpFormat {
   readonly contentType: string;
-  /**
-   * Encodes one message, and pauses only within a large one. Throws if the message does not fit the format. `query`
-   * comes from the server's URL.
-   */
-  encode(message: BridgeMessage, query: URLSearchParams): Sliced<string>;
+  /** Encodes one message. Throws if it does not fit the format. `query` comes from the server's URL. */
+  encode(message: BridgeMessage, query: URLSearchParams): string;
   join(parts: readonly string[]): string;
   /** Returns the path and query for requests, if they differ from those of the server's URL. */
   toPath?(path: string, query: URLSearchParams): string;
@@ -41,7 +37,7 @@ export function joinLines(parts: readonly string[]): string {
 export function createJsonFormat(): HttpFormat {
   return {
     contentType: 'application/json',
-    encode: ({ id, topic, key, timeMs, headers, value }) => encodeJson({ id, topic, key, timeMs, headers, value }),
+    encode: ({ id, topic, key, timeMs, headers, value }) => toJson({ id, topic, key, timeMs, headers, value }),
     join: (parts) => `[${parts.join()}]`,
   };
 }
@@ -53,7 +49,7 @@ export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
     contentType: 'application/x-ndjson',
     encode(message) {
       const { idField } = forwardOf(routes, message);
-      return encodeJson(idField === undefined ? message.value : { ...toDocument(message), [idField]: message.id });
+      return toJson(idField === undefined ? message.value : { ...toDocument(message), [idField]: message.id });
     },
     join: joinLines,
   };
@@ -74,7 +70,7 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
       const id = forwardOf(routes, message).documentId?.(message.event);
       const action = { [id === undefined ? 'create' : 'index']: { _index: message.topic, _id: id ?? message.id } };
       const document = { '@timestamp': timeToIsoString(message.timeMs), ...toDocument(message) };
-      return encodeJson(document, `${JSON.stringify(action)}\n`);
+      return `${JSON.stringify(action)}\n${toJson(document)}`;
     },
     join: joinLines,
     readResults(text, count) {
@@ -85,10 +81,6 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
       throw new ClusterError('protocol', 'this is not the answer to a bulk request: the address must end with _bulk');
     },
   };
-}
-
-function* encodeJson(value: unknown, before = ''): Sliced<string> {
-  return before + (yield* toJsonInSlices(value));
 }
 
 function toDocument({ value }: BridgeMessage): Record<string, unknown> {

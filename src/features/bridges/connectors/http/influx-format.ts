@@ -1,19 +1,10 @@
 import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
 import { ClusterError } from '../../../../base/errors.ts';
 import { isLongInteger } from '../../../../base/parse-json.ts';
-import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.ts';
 import { leavesOf } from '../../../../base/value-paths.ts';
-import { isLongJson } from '../../../../io/codec/json-writer.ts';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.ts';
 import { requireString, forwardOf } from '../clients.ts';
-import {
-  charactersPerPart,
-  charactersPerSlice,
-  escapeInSlices,
-  fieldsOf,
-  longValueToString,
-  valueToString,
-} from '../values.ts';
+import { fieldsOf, valueToString } from '../values.ts';
 import { readTime } from '../read-time.ts';
 import { type HttpFormat, joinLines } from './http-formats.ts';
 import { parseFields } from '../../file/fields.ts';
@@ -30,8 +21,7 @@ const nanosecondsPerUnit = new Map([
 
 /**
  * Encodes the messages of an HTTP bridge in the line protocol of InfluxDB, which TDengine also reads. Each message
- * becomes one point: its topic is the measurement, and the fields of its value are the fields. The generators yield
- * within large values, so that they do not block the event loop.
+ * becomes one point: its topic is the measurement, and the fields of its value are the fields.
  */
 export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): HttpFormat {
   const nanosecondsPerUnitOf = (query: URLSearchParams): bigint => {
@@ -58,7 +48,7 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   const serverFieldTypes = new BoundedMap<string, string>(10_000);
   return {
     contentType: 'text/plain; charset=utf-8',
-    *encode(message, query) {
+    encode(message, query) {
       const route = forwardOf(routes, message);
       const { tags, time } = route;
       if (/^[#\s]/.test(message.topic)) {
@@ -66,12 +56,10 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
       }
       let series = escapeName(message.topic, /[, ]/g);
       for (const [name, expression] of tags) {
-        const value = expression(message.event) ?? '';
-        const text = isLongJson(value) ? yield* longValueToString(value) : valueToString(value);
-        if (text === '') continue;
-        series += `,${escapeName(name)}=${text.length > charactersPerSlice ? yield* escapeLongName(text) : escapeName(text)}`;
+        const text = valueToString(expression(message.event) ?? '');
+        if (text !== '') series += `,${escapeName(name)}=${escapeName(text)}`;
       }
-      const fields = yield* writeFields(message, route, serverFieldTypes);
+      const fields = writeFields(message, route, serverFieldTypes);
       // Points with the same series and time overwrite each other. Without a `time` expression, the message's sequence
       // number in the queue therefore fills the nanoseconds. It separates two points in one millisecond, and is the
       // same for a retry.
@@ -97,32 +85,23 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
  * Writes the field set of a point. `integers` names the fields to write as integers, and `paths` adds a field for each
  * nested value. `serverFieldTypes` has the types that the server has reported in conflicts, by measurement and field.
  */
-function* writeFields(
+function writeFields(
   { topic, value: messageValue }: BridgeMessage,
   { integers, paths }: { readonly integers: ReadonlySet<string>; readonly paths: boolean },
   serverFieldTypes: BoundedMap<string, string>,
-): Sliced<string> {
-  const isSliceUsedUp = countSteps(charactersPerSlice);
+): string {
   const topLevelFields: readonly Field[] =
     typeof messageValue === 'object' ? fieldsOf(messageValue, 'the value') : [['value', messageValue]];
   const fields: string[] = [];
-  let joinedFields = '';
-  for (const [name, value] of paths ? yield* withNestedFields(topLevelFields, isSliceUsedUp) : topLevelFields) {
-    if (isSliceUsedUp(charactersPerPart + name.length)) {
-      // Join the fields incrementally, because joining all of them at the end would take too long.
-      if (fields.length > 1) joinedFields += `${fields.splice(0, fields.length - 1).join()},`;
-      yield;
-    }
+  for (const [name, value] of paths ? withNestedFields(topLevelFields) : topLevelFields) {
     if (!hasValue(value)) continue;
-    const encoded = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
-    if (isSliceUsedUp(encoded.length)) yield;
+    const encoded = toField(value, integers.has(name));
     const type = serverFieldTypes.size === 0 ? undefined : serverFieldTypes.get(`${topic}\n${name}`);
     const text = type === undefined ? encoded : adaptField([name, value], encoded, type, topLevelFields);
-    if (text === undefined) continue;
-    fields.push(`${name.length > charactersPerSlice ? yield* escapeLongName(name) : escapeName(name)}=${text}`);
+    if (text !== undefined) fields.push(`${escapeName(name)}=${text}`);
   }
   if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
-  return joinedFields + fields.join();
+  return fields.join();
 }
 
 /**
@@ -166,15 +145,14 @@ function typeOf(field: string): string {
 /**
  * Adds a field for the path of each nested value, such as `ENERGY.Power`. The JSON of an object remains a field too,
  * because queries may read it. A path that collides with a field name, or is not a valid name, appears only in that
- * JSON. `isSliceUsedUp` counts characters, and returns true when it is time to pause.
+ * JSON.
  */
-function* withNestedFields(fields: readonly Field[], isSliceUsedUp: IsFull): Sliced<Iterable<Field>> {
+function withNestedFields(fields: readonly Field[]): Iterable<Field> {
   if (fields.every(([, value]) => typeof value !== 'object')) return fields;
   const all = new Map(fields);
   let characters = 0;
   for (const [name, value] of fields) {
     for (const [path, leaf] of leavesOf(name, value)) {
-      if (isSliceUsedUp(charactersPerPart + path.length)) yield;
       if (typeof leaf === 'object') continue;
       characters += charactersPerPart + path.length;
       if (characters > pathCharactersMax) return fields;
@@ -186,9 +164,11 @@ function* withNestedFields(fields: readonly Field[], isSliceUsedUp: IsFull): Sli
 
 /**
  * Limit for the total length of the paths. Each path repeats the names of its parents, so the paths of a small value
- * could fill the heap. A value above the limit is written only as JSON.
+ * could block the node. A value above the limit is written only as JSON.
  */
-const pathCharactersMax = 16_777_216;
+const pathCharactersMax = 2_097_152;
+/** What each path counts towards that limit, in addition to its length. */
+const charactersPerPart = 32;
 
 type Field = readonly [name: string, value: unknown];
 
@@ -220,21 +200,12 @@ function escapeName(name: string, special = /[,= ]/g): string {
   return name.replaceAll(special, '\\$&');
 }
 
-function escapeLongName(name: string): Sliced<string> {
-  checkName(name);
-  return escapeInSlices(name, (chunk) => chunk.replaceAll(/[,= ]/g, '\\$&'));
-}
-
 /**
  * Escapes a string field. This includes line breaks, because a server that first splits the body into lines would read
  * the rest as another point.
  */
 function escapeString(text: string): string {
   return text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\\\n');
-}
-
-function* toLongField(value: unknown): Sliced<string> {
-  return `"${yield* escapeInSlices(yield* longValueToString(value), escapeString)}"`;
 }
 
 function toField(value: unknown, isInteger: boolean): string {

@@ -1,17 +1,14 @@
 /**
  * Converts the values that a bridge writes to an SQL table into cells, and back. A cell is a parameter of a statement,
- * in the form that its column's type needs. The generators pause within large values, so that they do not block the
- * event loop.
+ * in the form that its column's type needs.
  */
 import { isUtf8 } from 'node:buffer';
 import { isBytes } from '../../../../base/data.ts';
 import { ClusterError } from '../../../../base/errors.ts';
 import { toJson } from '../../../../base/plain-json.ts';
-import type { IsFull, Sliced } from '../../../../base/time/slices.ts';
-import { isLongJson, toJsonInSlices } from '../../../../io/codec/json-writer.ts';
 import { toBuffer } from '../clients.ts';
 import { readTime } from '../read-time.ts';
-import { charactersPerPart, charactersPerSlice, escapeInSlices, longValueToString, valueToString } from '../values.ts';
+import { valueToString } from '../values.ts';
 import type { Cell, ColumnKind, ColumnType, Dialect } from './database.ts';
 
 /**
@@ -25,62 +22,6 @@ export function toCell(value: unknown, type: ColumnType | undefined, dialect: Di
   return value.map((item: unknown) =>
     Array.isArray(item) && type.kind !== 'json' ? toCell(item, type, dialect) : toScalar(item, type, dialect),
   );
-}
-
-/**
- * Like `toCell`, with pauses, for a large value. A list for an array column becomes an array literal, because the
- * driver would serialise it without pausing.
- */
-export function* toLongCell(value: unknown, type: ColumnType | undefined, parts: CellParts): Sliced<Cell> {
-  if (type?.isArray !== true) return yield* toLongScalar(value, type, parts.dialect);
-  if (!Array.isArray(value)) return yield* toLongScalar(value, undefined, parts.dialect);
-  return yield* writeArray(value, type, parts);
-}
-
-/** The state that the conversions of one message's large cells share. */
-export interface CellParts {
-  readonly dialect: Dialect;
-  /** Counts characters, and returns true when it is time to pause. */
-  readonly isSliceUsedUp: IsFull;
-}
-
-/** Returns the number of characters that a cell counts towards a pause. */
-export function weighCell(cell: Cell): number {
-  if (typeof cell === 'string' || isBytes(cell)) return charactersPerPart + cell.length;
-  if (typeof cell !== 'object' || cell === null) return charactersPerPart;
-  return cell.reduce<number>((sum, item) => sum + weighCell(item), 0);
-}
-
-function* toLongScalar(value: unknown, type: ColumnType | undefined, dialect: Dialect): Sliced<Cell> {
-  const kind = type?.kind;
-  if (kind === 'json') return yield* toJsonInSlices(value);
-  return toScalar(kind === 'time' || isBytes(value) ? value : yield* longValueToString(value), type, dialect);
-}
-
-/** Writes a PostgreSQL array literal, such as `{"1",NULL}`. MySQL has no arrays. */
-function* writeArray(items: readonly unknown[], type: ColumnType, parts: CellParts): Sliced<string> {
-  const { dialect, isSliceUsedUp: isFull } = parts;
-  const literals: string[] = [];
-  let joinedLiterals = '';
-  for (const item of items) {
-    if (isFull(charactersPerPart + (literals.at(-1)?.length ?? 0))) {
-      if (literals.length > 0) joinedLiterals += `${literals.splice(0).join()},`;
-      yield;
-    }
-    if (Array.isArray(item) && type.kind !== 'json') {
-      literals.push(yield* writeArray(item, type, parts));
-      continue;
-    }
-    const cell = isLongJson(item) ? yield* toLongScalar(item, type, dialect) : toScalar(item, type, dialect);
-    const text = isBytes(cell) ? `\\x${toBuffer(cell).toString('hex')}` : String(cell);
-    const escaped = text.length > charactersPerSlice ? yield* escapeInSlices(text, escapeItem) : escapeItem(text);
-    literals.push(cell === null ? 'NULL' : `"${escaped}"`);
-  }
-  return `{${joinedLiterals}${literals.join()}}`;
-}
-
-function escapeItem(text: string): string {
-  return text.replaceAll(/["\\]/g, '\\$&');
 }
 
 /** Converts a cell that was read. The drivers return long integers and decimals as strings. */

@@ -1,6 +1,5 @@
 /** The interfaces that let the SQL connector of bridges write to PostgreSQL and MySQL with the same code. */
 import type { Socket } from 'node:net';
-import type { Sliced } from '../../../../base/time/slices.ts';
 import type { Refusal } from '../outcome.ts';
 import type { TablePlan } from './table-plan.ts';
 import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.ts';
@@ -40,11 +39,6 @@ export interface Database {
   readonly statementBytesMax: number;
   /** Runs a statement with `?` for each parameter. */
   query(sql: string, cells?: readonly Cell[]): Promise<{ rows: unknown[][]; types: ColumnType[] }>;
-  /**
-   * Inlines the parameters into the statement, with pauses. Only defined for a driver that would do that without
-   * pausing.
-   */
-  fill?(sql: string, cells: readonly Cell[]): Sliced<string>;
   /** Creates the table and its indexes atomically. Rejects if the table exists. */
   create(plan: TablePlan): Promise<void>;
   close(): Promise<void>;

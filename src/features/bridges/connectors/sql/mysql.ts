@@ -2,7 +2,6 @@ import type { FieldPacket } from 'mysql2/promise';
 import { ClusterError, readField } from '../../../../base/errors.ts';
 import { timeToIsoString } from '../values.ts';
 import type { ColumnKind, ColumnType, Database, Dialect } from './database.ts';
-import { fillStatement } from './fill-statement.ts';
 import type { PlannedType, TablePlan } from './table-plan.ts';
 import { databasePorts, loadMysqlDriver } from '../../../../io/sql/sql-drivers.ts';
 
@@ -48,7 +47,6 @@ export async function loadMysql(): Promise<Dialect> {
       return {
         statementBytesMax: Number(bytesMax),
         query,
-        fill: (sql, cells) => fillStatement(sql, cells, (cell) => client.escape(cell)),
         create: (plan) => create(query, plan),
         close: () => client.end(),
       };

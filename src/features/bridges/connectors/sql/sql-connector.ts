@@ -151,7 +151,7 @@ async function write(
   // waiting for an error is not enough.
   await readTypes(new Set(batch.map((message) => forwardOf(tables, message))), context);
   const nowMs = context.clock.wallMs();
-  const all = await outcome.encodeInSlices((message) => forwardOf(tables, message).toRows(message));
+  const all = outcome.encode((message) => forwardOf(tables, message).toRows(message));
   for (const items of groupBy(all, ({ message }) => forwardOf(tables, message).mapping.table).values()) {
     // Two forwards may write the same table, so only consecutive messages of one forward share a statement.
     let start = 0;
@@ -159,7 +159,7 @@ async function write(
       if (items[at + 1]?.message.route === message.route) continue;
       const table = forwardOf(tables, message);
       context.onWait?.(describeWait(table));
-      await outcome.send(items.slice(start, at + 1), (subset) => table.insert(subset, nowMs, context.clock));
+      await outcome.send(items.slice(start, at + 1), (subset) => table.insert(subset, nowMs));
       start = at + 1;
     }
   }

@@ -1,18 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../../../../base/clock.ts';
 import { timeToDate } from '../../../../base/date-text.ts';
 import { parseJson } from '../../../../base/parse-json.ts';
 import { ClusterError, errorText } from '../../../../base/errors.ts';
 import { toJson } from '../../../../base/plain-json.ts';
-import { countSteps, type Sliced } from '../../../../base/time/slices.ts';
-import { finishSoon } from '../../../../io/codec/codec-queue.ts';
-import { isLongJson } from '../../../../io/codec/json-writer.ts';
 import type { BridgeMessage } from '../../api/bridge.ts';
 import type { DeviceRef } from '../../../devices/api/device.ts';
 import type { DevicePoint } from '../../../devices/api.ts';
 import { errorToRefusal, groupBy, type EncodedMessage, type Refusal } from '../outcome.ts';
-import { charactersPerSlice, fieldsOf } from '../values.ts';
-import { cellToValue, escapedBytesMax, toCell, toLongCell, weighCell } from './cells.ts';
+import { fieldsOf } from '../values.ts';
+import { cellToValue, escapedBytesMax, toCell } from './cells.ts';
 import type { Cell, ColumnType, Database, Dialect } from './database.ts';
 import type { HistoryColumns, RowMapping } from './row-mapping.ts';
 import { UpsertOrder } from './upsert-order.ts';
@@ -89,9 +85,9 @@ export class SqlTable {
     return true;
   }
 
-  /** Converts a message to rows, and pauses only within a large one. Throws if a value does not fit its column. */
-  *toRows(message: BridgeMessage): Sliced<Rows> {
-    const [types, dialect, isSliceUsedUp] = [this.#types, this.#dialect, countSteps(charactersPerSlice)];
+  /** Converts a message to rows. Throws if a value does not fit its column. */
+  toRows(message: BridgeMessage): Rows {
+    const [types, dialect] = [this.#types, this.#dialect];
     const cells: Cell[][] = [];
     let previousValues: readonly unknown[] = [];
     for (const values of this.mapping.toRows(message)) {
@@ -100,12 +96,8 @@ export class SqlTable {
         // If the forward has the option `each`, a message becomes one row for each field of an object, and the other
         // columns have the same values in all these rows. Reuse the cell of the previous row, so that they share its
         // memory.
-        let cell = Object.is(value, previousValues[at]) ? cells.at(-1)?.[at] : undefined;
-        cell ??= isLongJson(value)
-          ? yield* toLongCell(value, types[at], { dialect, isSliceUsedUp })
-          : toCell(value, types[at], dialect);
-        row.push(cell);
-        if (isSliceUsedUp(weighCell(cell))) yield;
+        const shared = Object.is(value, previousValues[at]) ? cells.at(-1)?.[at] : undefined;
+        row.push(shared ?? toCell(value, types[at], dialect));
       }
       cells.push(row);
       previousValues = values;
@@ -125,12 +117,12 @@ export class SqlTable {
    * Writes all rows or none. Resolves with the reason if the rows may be the cause of a failure, and rejects for other
    * errors. `nowMs` is the wall time.
    */
-  async insert(items: readonly EncodedMessage<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
-    const refusal = await this.#insertConverted(items, nowMs, clock);
+  async insert(items: readonly EncodedMessage<Rows>[], nowMs: number): Promise<Refusal | undefined> {
+    const refusal = await this.#insertConverted(items, nowMs);
     if (refusal === undefined || items.length > 1) return refusal;
     // A single message was rejected. If a column type has changed since its rows were converted, the message may not be
     // to blame, so convert and insert it once more.
-    return (await this.readTypes()) ? this.#insertConverted(items, nowMs, clock) : refusal;
+    return (await this.readTypes()) ? this.#insertConverted(items, nowMs) : refusal;
   }
 
   async exists(): Promise<boolean> {
@@ -143,15 +135,11 @@ export class SqlTable {
     }
   }
 
-  async #insertConverted(
-    items: readonly EncodedMessage<Rows>[],
-    nowMs: number,
-    clock: Clock,
-  ): Promise<Refusal | undefined> {
+  async #insertConverted(items: readonly EncodedMessage<Rows>[], nowMs: number): Promise<Refusal | undefined> {
     const all: Cell[][] = [];
     try {
       for (const { data, message } of items) {
-        const converted = data.types === this.#types ? data : await finishSoon(clock, this.toRows(message));
+        const converted = data.types === this.#types ? data : this.toRows(message);
         for (const row of converted.cells) all.push(row);
       }
     } catch (error) {
@@ -172,10 +160,7 @@ export class SqlTable {
       return { kind: 'too-large', reason: 'the rows of this message do not fit into one statement' };
     }
     try {
-      // Only MySQL has `fill`, which inlines the parameters without blocking the event loop.
-      const filling = this.#database.fill?.(sql, cells);
-      if (filling === undefined) await this.#database.query(sql, cells);
-      else await this.#database.query(await finishSoon(clock, filling));
+      await this.#database.query(sql, cells);
       return undefined;
     } catch (error) {
       const kind = this.#dialect.findRefusal(error, this.mapping.columns);
