@@ -81,8 +81,9 @@ describe('commands for jobs', () => {
   });
 
   it('show that a result was discarded', async () => {
-    await node.jobs.define('export', {}, () => 'x'.repeat(20_000));
-    const { id } = await node.jobs.wait('export', await node.jobs.add('export'));
+    await node.jobs.define('export', {}, () => 'x'.repeat(300_000));
+    const id = await node.jobs.add('export');
+    await assert.rejects(node.jobs.wait('export', id), { code: 'too-large' });
     assert.match(await run('info', 'export', id), /done at .*: the result was discarded, because it is too large\n/);
   });
 

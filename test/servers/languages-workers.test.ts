@@ -73,8 +73,10 @@ describe('the examples of workers.md', function examples() {
       void startExample({ concurrency: undefined, limit: 2, wait: '2s', options: { retry: { attempts: 3 } } });
       // Twice the first number is infinite, which JSON cannot express.
       for (const [resultError, number] of Object.entries({ 'invalid-value': 1e308, 'too-large': -1 })) {
-        const run = await wait(await node.jobs.add('double', { input: { number } }));
-        assert.deepEqual([run.state, run.attempt, run.resultError], ['done', 1, resultError]);
+        const id = await node.jobs.add('double', { input: { number } });
+        await assert.rejects(wait(id), { code: resultError });
+        const run = await node.jobs.status('double', id);
+        assert.deepEqual([run?.state, run?.attempt, run?.resultError], ['done', 1, resultError]);
       }
       await begin(`${name}-1`, 3600);
       await begin(`${name}-2`, 3600);

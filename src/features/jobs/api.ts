@@ -41,7 +41,7 @@ export interface JobRun<Input = unknown> {
  */
 export interface ActiveJobRun<Input = unknown> extends JobRun<Input> {
   /**
-   * Shows a value of up to 16 KiB of JSON as `progress` in the status. Resolves when this value or a later one is
+   * Shows a value of up to 16 KiB as `progress` in the status. Resolves when this value or a later one is
    * stored, or the attempt is over. It never rejects, so you need not await it. Throws `invalid-value` and `too-large`.
    */
   readonly progress: (value: unknown) => Promise<void>;
@@ -76,10 +76,7 @@ export interface ProxyJob extends DefinedJob {
   pause(): Promise<void>;
 }
 
-/**
- * Executes a run. Its result is stored, up to 16 KiB. Unless `output` is `plainData()`, it is stored as JSON, apart
- * from registered classes.
- */
+/** Executes a run. Its result is stored, and may be any value of up to 256 KiB that a call can send. */
 export type JobHandler<Input = unknown> = { handle(run: JobRun<Input>): unknown }['handle'];
 
 /** The run to pass to `add`. */
@@ -112,7 +109,10 @@ export interface JobStatus<Result = unknown> {
   /** The node that runs it, or that ended it. */
   readonly node?: string;
   readonly result?: Result;
-  /** Set if the run is `done`, but its result was discarded: it had more than 16 KiB, or could not be serialized. */
+  /**
+   * Set if the run is `done`, but its result is lost: it had more than 256 KiB, or could not be serialized. `wait`
+   * rejects with this code.
+   */
   readonly resultError?: 'too-large' | 'invalid-value';
   /** Why the run failed, or why a schema has refused its input. A run that awaits a retry has only `lastError`. */
   readonly error?: string;
@@ -223,7 +223,10 @@ export interface Jobs {
     job: string | JobContract<unknown, Result, unknown, unknown>,
     id?: string,
   ): Promise<JobStatus<Result> | undefined>;
-  /** Waits until a run is `done` or `failed`. */
+  /**
+   * Waits until a run is `done` or `failed`. Rejects with `too-large` or `invalid-value` if it is done, but its result
+   * could not be stored.
+   */
   wait<Result>(
     job: string | JobContract<unknown, Result, unknown, unknown>,
     id: string,

@@ -12,10 +12,7 @@ type Schema<In, Out> = AnySchema & {
 export interface JobSchemas<Input, Result, Parsed, Returned> {
   /** Checked by `start`, and again before each attempt. The handler gets what the schema returns. @defaultValue no check */
   readonly input?: Schema<Input, Parsed>;
-  /**
-   * Checks what the handler returns. The schema's output is stored as JSON; only `plainData()` preserves types such as
-   * `Date`. @defaultValue no check
-   */
+  /** Checks what the handler returns. The result of the run is what the schema returns. @defaultValue no check */
   readonly output?: Schema<Returned, Result>;
 }
 

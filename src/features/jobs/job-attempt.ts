@@ -12,7 +12,6 @@ import { toStringMap } from '../../cluster/rpc/context-meta.ts';
 import { retryWhile } from '../../base/time/retry.ts';
 import { runOutside } from '../../io/nodejs/async-context.ts';
 import { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
-import { isPlainDataSchema } from '../../cluster/rpc/plain-data.ts';
 import { after } from '../../base/clock.ts';
 import { onAbort } from '../../base/abort-listener.ts';
 import { thrownToFields } from '../../base/handler-bugs.ts';
@@ -30,7 +29,7 @@ import { retryDelayMs } from '../../base/time/backoff.ts';
 import { headToRun } from './job-records.ts';
 import type { RunHead } from './machine/job-queue.ts';
 import { isolationMs } from './machine/probation.ts';
-import { readJobValue, resultToJobValue, toJobValue } from './job-values.ts';
+import { progressToFields, readJobValue, resultToJobValue } from './job-values.ts';
 
 /** Grace period for an aborted handler to end before its run is released. */
 export const abortGraceMs = 2000;
@@ -291,10 +290,11 @@ export class JobAttempt {
       return this.#toEndedRecord({ state: 'done', resultError: result.reason, createdAtMs, startedAtMs });
     }
     try {
-      const { json, packed } = resultToJobValue(result, isPlainDataSchema(this.#job.output));
+      const { json, packed } = resultToJobValue(result);
       return this.#toEndedRecord({ state: 'done', result: json, packed, createdAtMs, startedAtMs });
     } catch (error) {
-      this.#job.logger.warn('the result of a job is not kept: return a small JSON value', this.#toLogFields(error));
+      const text = 'a run is done, but its result is lost: return a smaller value that a call could send, or nothing';
+      this.#job.logger.error(text, this.#toLogFields(error));
       return this.#endWithResult(new DiscardedResult(codeToResultError(readField(error, 'code'))));
     }
   }
@@ -367,7 +367,7 @@ export class JobAttempt {
   }
 
   #reportProgress(value: unknown): Promise<void> {
-    this.#record = { ...this.#record, progress: toJobValue('the progress of a run', value).json };
+    this.#record = { ...this.#record, ...progressToFields(value) };
     if (this.#progress?.hasBegun === false) return this.#progress.stored;
     const write = async (): Promise<void> => {
       next.hasBegun = true;

@@ -9,7 +9,7 @@ import { hashText } from '../../base/hash.ts';
 import type { JobInfo, JobStatus } from './api.ts';
 import type { RegistryWrite } from '../../state/registry/api/registry-backend.ts';
 import { nameToPath } from '../../state/registry/api/registry-checks.ts';
-import { readJobValue, showJobValue } from './job-values.ts';
+import { readJobValue, showJobValue, showProgress } from './job-values.ts';
 import { isEndedState, type RunHead } from './machine/job-queue.ts';
 import {
   type EndedRecord,
@@ -154,7 +154,7 @@ function runToInfo(run: RunRecord, node: string | undefined): JobInfo {
     ...readTimes(run),
     ...(dueAtMs !== undefined && { dueAtMs }),
     ...(priority !== undefined && { priority }),
-    ...(progress !== undefined && { progress }),
+    ...(progress !== undefined && { progress: showProgress(run) }),
     ...(isInputRejected && { error: refusal }),
     ...(lastError && { lastError }),
     ...(input !== undefined && { input: showJobValue(input, packed) }),

@@ -1,14 +1,19 @@
+/**
+ * The stored form of the input, progress and result of a run. A record is JSON, so a value that JSON would change is
+ * *packed* too: the record has it as MessagePack in Base64, and it is read back as a call would deliver it.
+ */
 import { base64ToBytes, bytesToBase64 } from '../../base/base64.ts';
-import { ClusterError } from '../../base/errors.ts';
-import { findJsonError } from '../../base/json-data.ts';
+import { isPlainObject } from '../../base/data.ts';
+import { ClusterError, readField } from '../../base/errors.ts';
+import { hashText } from '../../base/hash.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { utf8Length } from '../../base/text.ts';
 import { wrapInstance } from '../../io/codec/class-envelope.ts';
 import { toEncodable } from '../../io/codec/data-codec.ts';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
-import { findClassOf } from '../../io/codec/register-class.ts';
+import type { RunRecord } from './machine/run-records.ts';
 
-/** Maximum size of a result, or of an input in the registry, as JSON. */
+/** Maximum size of a progress, or of an input in the registry, as JSON. */
 const valueBytesMax = 16_384;
 /**
  * Maximum size of the `packed` form. Only thousands of tiny instances, each with its class name, reach it before the
@@ -21,11 +26,17 @@ const streamInputBytesMax = 262_144;
 /** Maximum size of its `packed` form. With both forms, a run still fits into the response to a worker's poll. */
 const streamPackedBytesMax = 393_216;
 
+/**
+ * Maximum size of a result. A handler cannot choose where its run is stored, so even in Base64 this must fit into a
+ * commit of every registry. ZooKeeper takes about 450 KB.
+ */
+const resultBytesMax = 262_144;
+
 const codec = createMsgpackCodec({ codeGeneration: false });
 
-/** The stored form of an input or a result. */
+/** The stored form of a value. */
 export interface JobValue {
-  /** The value as JSON data. */
+  /** The value as JSON data. A large result that is packed has none. */
   readonly json: unknown;
   /** The exact value as MessagePack in Base64. Only present if JSON would change the value. */
   readonly packed?: string;
@@ -33,63 +44,39 @@ export interface JobValue {
   readonly needsStream?: true;
 }
 
-/** Encodes a value so that it is read back as a call would deliver it. Throws `invalid-value` and `too-large`. */
-export function toJobValue(what: string, value: unknown): JobValue {
-  return encode(what, value, valueBytesMax, packedBytesMax);
-}
-
-/** Like `toJobValue`, with the higher limits of an input in a stream. */
+/** Throws `invalid-value` and `too-large`. */
 export function inputToJobValue(input: unknown): JobValue {
-  return encode('the input of a job', input, streamInputBytesMax, streamPackedBytesMax);
+  const forms = encode(input);
+  checkSizes('the input of a job', forms, streamInputBytesMax, streamPackedBytesMax);
+  const needsStream = forms.jsonBytes > valueBytesMax || (forms.bytes?.length ?? 0) > packedBytesMax;
+  return { ...toJobValue(forms), ...(needsStream && { needsStream }) };
 }
 
-function encode(what: string, value: unknown, jsonBytesMax: number, binaryBytesMax: number): JobValue {
-  if (value === undefined) return { json: undefined };
-  const data = toEncodable(value, wrapInstance);
-  const isJson = findJsonError(data) === undefined;
-  const text = isJson ? JSON.stringify(data) : toJson(toEncodable(value));
-  const jsonBytes = utf8Length(text);
-  checkSize(what, jsonBytes, jsonBytesMax);
-  const json: unknown = JSON.parse(text);
-  if (isJson) return jsonBytes > valueBytesMax ? { json, needsStream: true } : { json };
-  const bytes = codec.encode(data);
-  checkSize(what, bytes.length, binaryBytesMax);
-  const packed = bytesToBase64(bytes);
-  return jsonBytes > valueBytesMax || bytes.length > packedBytesMax
-    ? { json, packed, needsStream: true }
-    : { json, packed };
+/** Throws `invalid-value` and `too-large`. */
+export function resultToJobValue(result: unknown): JobValue {
+  const forms = encode(result);
+  const { jsonBytes, bytes } = forms;
+  checkSize('the result', bytes?.length ?? jsonBytes, resultBytesMax);
+  // Beside the packed form, the JSON is only the fallback of `showJobValue`, which is not worth doubling a large record.
+  return toJobValue(bytes !== undefined && jsonBytes > valueBytesMax ? { ...forms, text: undefined } : forms);
 }
 
-/**
- * Encodes a result. Programs rely on results being JSON, with strings for dates and bigints, so types are preserved
- * only with `plainData` or for registered classes. Throws if the result cannot be stored.
- */
-export function resultToJobValue(result: unknown, keepsTypes: boolean): JobValue {
-  if (keepsTypes) return toJobValue('the result', result);
-  const found = { hasInstances: false };
-  const text: unknown = JSON.stringify(result, function find(this: object, key, json: unknown) {
-    // The replacer gets the value after `toJSON`, so the original is read from its parent.
-    found.hasInstances ||= findClassOf(Reflect.get(this, key)) !== undefined;
-    if (found.hasInstances) return undefined;
-    return typeof json === 'bigint' ? String(json) : json;
-  });
-  if (found.hasInstances) return toJobValue('the result', toJsonWithInstances(result));
-  return { json: typeof text === 'string' ? parseWithin('the result', text) : undefined };
+/** The fields of a run's record that store its progress. */
+type ProgressFields = Pick<RunRecord, 'progress' | 'packedProgress'>;
+
+/** Throws `invalid-value` and `too-large`. */
+export function progressToFields(value: unknown): ProgressFields {
+  const forms = encode(value);
+  checkSizes('the progress of a run', forms, valueBytesMax, packedBytesMax);
+  const { json: progress, packed } = toJobValue(forms);
+  return { progress, packedProgress: packed && { packed, hash: hashText(JSON.stringify(progress)) } };
 }
 
-/** Clones a value through JSON, but leaves the instances of registered classes as they are. */
-function toJsonWithInstances(result: unknown): unknown {
-  // Instances pass through JSON as indexes into this list. So do strings, so that none is mistaken for an index.
-  const preserved: unknown[] = [];
-  const text = JSON.stringify(result, function keep(this: object, key, json: unknown) {
-    const original: unknown = Reflect.get(this, key);
-    if (findClassOf(original) !== undefined) return String(preserved.push(original));
-    const isString = typeof json === 'bigint' || Object.prototype.toString.call(json) === '[object String]';
-    return isString ? String(preserved.push(String(json))) : json;
-  });
-  const restore = (_key: string, json: unknown): unknown =>
-    typeof json === 'string' ? preserved[Number(json) - 1] : json;
-  return JSON.parse(text, restore);
+/** A node of 0.4.0 replaces `progress` and keeps `packedProgress`, so that counts only if it has the hash of the JSON. */
+export function showProgress({ progress, packedProgress }: ProgressFields): unknown {
+  const hash = readField(packedProgress, 'hash');
+  const isCurrent = hash !== undefined && hash === hashText(JSON.stringify(progress));
+  return isCurrent ? showJobValue(progress, readField(packedProgress, 'packed')) : progress;
 }
 
 /** Returns a new copy of a stored value. Throws `invalid-value` if a registered class rejects its data. */
@@ -111,9 +98,38 @@ export function showJobValue(json: unknown, packed: unknown): unknown {
   }
 }
 
-function parseWithin(what: string, text: string): unknown {
-  checkSize(what, utf8Length(text), valueBytesMax);
-  return JSON.parse(text);
+/** A value as JSON, and as MessagePack if JSON would change it. `undefined` has neither form. */
+interface EncodedForms {
+  readonly text: string | undefined;
+  readonly jsonBytes: number;
+  readonly bytes: Uint8Array | undefined;
+}
+
+function encode(value: unknown): EncodedForms {
+  if (value === undefined) return { text: undefined, jsonBytes: 0, bytes: undefined };
+  const data = toEncodable(value, wrapInstance);
+  const isExact = isExactInJson(data);
+  const text = isExact ? JSON.stringify(data) : toJson(toEncodable(value));
+  return { text, jsonBytes: utf8Length(text), bytes: isExact ? undefined : codec.encode(data) };
+}
+
+/** Stricter than `findJsonError`, which lets JSON drop a field that is `undefined`, and the sign of -0. */
+function isExactInJson(data: unknown): boolean {
+  if (data === null || typeof data === 'string' || typeof data === 'boolean') return true;
+  if (typeof data === 'number') return Number.isFinite(data) && !Object.is(data, -0);
+  // Unlike `every` of the array itself, its iterator visits holes.
+  if (Array.isArray(data)) return data.values().every(isExactInJson);
+  return typeof data === 'object' && isPlainObject(data) && Object.values(data).every(isExactInJson);
+}
+
+function toJobValue({ text, bytes }: EncodedForms): JobValue {
+  const json: unknown = text === undefined ? undefined : JSON.parse(text);
+  return bytes === undefined ? { json } : { json, packed: bytesToBase64(bytes) };
+}
+
+function checkSizes(what: string, { jsonBytes, bytes }: EncodedForms, jsonBytesMax: number, bytesMax: number): void {
+  checkSize(what, jsonBytes, jsonBytesMax);
+  checkSize(what, bytes?.length ?? 0, bytesMax);
 }
 
 function checkSize(what: string, bytes: number, bytesMax: number): void {

@@ -8,7 +8,7 @@ import type { RegistrySession } from '../../state/registry/api.ts';
 import { createTimeoutError, JobAttempt } from './job-attempt.ts';
 import type { JobContext } from './job-context.ts';
 import { headToRun } from './job-records.ts';
-import { toJobValue } from './job-values.ts';
+import { progressToFields } from './job-values.ts';
 import { isEndedState, type RunHead } from './machine/job-queue.ts';
 import {
   findLease,
@@ -61,7 +61,7 @@ export class LeasedRun {
    */
   async renew(progress: unknown): Promise<boolean> {
     if (await this.#endIfTimedOut()) return false;
-    const fields = progress === undefined ? {} : { progress: toJobValue('the progress of a run', progress).json };
+    const fields = progress === undefined ? {} : progressToFields(progress);
     return this.#change(({ record, lease }) => withLease({ ...record, ...fields }, lease, this.#job.clock.wallMs()));
   }
 

@@ -35,7 +35,7 @@ import type { JobsDeps } from './job-deps.ts';
 import { createAttemptCounter } from './job-metrics.ts';
 import { endedToStatus, headToEnded, headToInfo, idToKey } from './job-records.ts';
 import { isPlannedTime } from './job-schedule.ts';
-import { type BulkAction, bulkStates, type JobListState } from './job-states.ts';
+import { type BulkAction, bulkStates, type JobListState, resultErrorTexts } from './job-states.ts';
 import { JobStore } from './job-store.ts';
 import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.ts';
 import { createRun, type RunChange, scheduledKey } from './machine/run-records.ts';
@@ -342,7 +342,8 @@ export class NodeJobs implements Jobs {
     );
     const unlisten = signal && onAbort(signal, (reason) => abort.abort(reason));
     try {
-      return endedToStatus(headToEnded(await unlessAborted(this.#awaitEnd(store, id, abort.signal), abort.signal)));
+      const head = await unlessAborted(this.#awaitEnd(store, id, abort.signal), abort.signal);
+      return requireResult(store.name, endedToStatus(headToEnded(head)));
     } finally {
       cancelTimer();
       unlisten?.();
@@ -468,6 +469,14 @@ function addRunToError(cause: unknown, run: unknown, index: number): ClusterErro
   const id = readField(run, 'id');
   const location = typeof id === 'string' ? `runs[${index}], id "${id.slice(0, 128)}"` : `runs[${index}]`;
   return new ClusterError(code, `${location}: ${withoutCode(message)}`, { cause, details, ran: false });
+}
+
+/** Throws the `resultError` of a run, which its caller would otherwise mistake for a run without a result. */
+function requireResult(job: string, status: JobStatus): JobStatus {
+  const { id, node, resultError } = status;
+  if (resultError === undefined) return status;
+  const message = `the run ${id} of ${job} is done, but ${resultErrorTexts[resultError]}: see the log of its worker on ${node}`;
+  throw new ClusterError(resultError, message, { ran: true, details: status });
 }
 
 function withoutInput({ input: _input, ...status }: JobInfo): JobStatus {

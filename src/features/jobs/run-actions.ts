@@ -37,7 +37,7 @@ export async function retryRun(store: JobStore, head: RunHead, dueAtMs?: number)
   if (run === undefined) return false;
   // An ended scheduled run has a key of its own, and goes back to the key of open scheduled runs.
   const key = head.key === lastScheduledKey ? scheduledKey : head.key;
-  const cleared = { progress: undefined, startedAtMs: undefined, lastError: undefined };
+  const cleared = { progress: undefined, packedProgress: undefined, startedAtMs: undefined, lastError: undefined };
   const record = { ...run, ...createRun(id, run.input), dueAtMs, ...cleared };
   return store.change({ key, expected: 'ended', version: head.version, record });
 }

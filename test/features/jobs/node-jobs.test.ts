@@ -171,16 +171,41 @@ describeStores('jobs that are started', () => {
     assert.deepEqual([state, attempt, error, errors], ['failed', 3, 'no paper', ['a job has failed']]);
   });
 
-  it('are done even if their result cannot be stored, and say why it is missing', async () => {
+  it('return their input, progress and result exactly', async () => {
+    await startNodes('a', 'b');
+    const value = { at: new Date(5), count: 12n, map: new Map([[1, Number.NaN]]), note: undefined };
+    const long = { ...value, text: 'x'.repeat(250_000) };
+    await define('b', {}, async (run: ActiveJobRun) => {
+      await run.progress(run.input);
+      await sleep(sim.simulator, 2000);
+      return run.id === 'long' ? long : run.input;
+    });
+    for (const [id, result] of Object.entries({ short: value, long })) {
+      await start(id, value);
+      await sim.pass(1000);
+      assert.deepEqual((await status(id))?.progress, value);
+      assert.deepEqual([(await wait(id)).result, (await status(id))?.result], [result, result]);
+    }
+    const page = await sim.settle(sim.node('a').jobs.list('work'));
+    assert.deepEqual(
+      page.runs.map(({ result }) => result),
+      [long, value],
+    );
+  });
+
+  it('are not repeated if their result cannot be stored, and make wait reject', async () => {
     await startNodes('a');
     await define('a', { retry: { attempts: 3, backoff: '1s', backoffMax: '1s' } }, ({ id }) =>
-      id === 'large' ? 'x'.repeat(20_000) : { toJSON: () => assert.fail('no JSON') },
+      id === 'large' ? 'x'.repeat(300_000) : { run: () => 1 },
     );
-    for (const [id, code] of Object.entries({ large: 'too-large', 'no JSON': 'invalid-value' })) {
+    for (const [id, code] of Object.entries({ large: 'too-large', 'no data': 'invalid-value' })) {
       await start(id);
-      const { state, attempt, result, error, resultError } = await wait(id);
+      await assert.rejects(wait(id), { code, ran: true, message: /is done, but the result was discarded/ });
+      const { state, attempt, result, error, resultError } = must(await status(id), 'the run');
       assert.deepEqual([state, attempt, result, error, resultError], ['done', 1, undefined, undefined, code]);
     }
+    await sim.pass(5000);
+    assert.deepEqual([runs.length, errors.length], [2, 2]);
   });
 
   it('begin in arrival order, eight at a time, and do not use the concurrency of other jobs', async () => {

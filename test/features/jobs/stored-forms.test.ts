@@ -13,6 +13,14 @@ describe('the stored keys of a job', () => {
     assert.deepEqual(board.listNodes(), ['a']);
   });
 
+  it('keep the results that 0.4.0 has stored as JSON, packed or discarded', () => {
+    const head = '{"format":1,"id":"x","attempt":1,"node":"a","endedAtMs":1,"state":"done"';
+    const read = (rest: string) => endedToStatus(must(findEnded(`${head},${rest}}`), 'a run'));
+    assert.deepEqual(read('"result":{"at":"1970-01-01T00:00:05.000Z"}').result, { at: '1970-01-01T00:00:05.000Z' });
+    assert.deepEqual(read('"result":"1970-01-01T00:00:05.000Z","packed":"ANb/AAAABQ=="').result, new Date(5000));
+    assert.equal(read('"resultError":"too-large"').resultError, 'too-large');
+  });
+
   it('show the last error of a failed run only if it ended the run, or the run was cancelled', () => {
     const run = { ...createRun('x'), lastError: { name: 'Error', message: 'first' } };
     const failed = { id: 'x', state: 'failed', attempt: 2, node: 'a', endedAtMs: 1, run } as const;

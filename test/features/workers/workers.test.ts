@@ -56,7 +56,7 @@ describe('workers over HTTP', function suite() {
       it('leave on a run why its result is missing', async () => {
         const worker = await site.take({ ...job, concurrency: 2 });
         await start('x', 'y');
-        assert.equal(await site.tell(worker.tasks[0], { result: 'x'.repeat(20_000) }), 'ok');
+        assert.equal(await site.tell(worker.tasks[0], { result: 'x'.repeat(300_000) }), 'ok');
         assert.equal(await site.tell(worker.tasks[1], { resultError: 'invalid-value' }), 'ok');
         const [x, y] = [await statusOf('x'), await statusOf('y')];
         assert.deepEqual(

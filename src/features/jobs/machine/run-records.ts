@@ -36,8 +36,10 @@ export interface RunRecord {
    */
   readonly refusal?: unknown;
   readonly priority?: number | undefined;
-  /** The last value of `run.progress`. */
+  /** The last value of `run.progress`, as JSON. */
   readonly progress?: unknown;
+  /** The exact progress, if JSON would change it; see `progressToFields`. Not validated when the record is parsed. */
+  readonly packedProgress?: unknown;
   /** Orders the runs that were started in the same registry commit. Not validated when the record is parsed. */
   readonly index?: unknown;
   /** When the run was stored. Releases up to 0.3.0 stored no such time. */
