@@ -5,6 +5,8 @@
  * registration in `serveHolder` of the devices, which is free from then on.
  */
 import type { Clock } from '../base/clock.ts';
+import { ClusterError } from '../base/errors.ts';
+import { type EventConversion, versionHeader } from '../cluster/bus/event-conversion.ts';
 import { type LinkEvent, type LinkPeer, traitPrefix } from '../cluster/link/api.ts';
 import { epochToStartMs } from '../cluster/membership/machine/identity.ts';
 import { findConfiguredVoters } from './member-traits.ts';
@@ -34,6 +36,18 @@ export function readsValueBackups({ tags }: { readonly tags: Readonly<Record<str
 
 /** Added to the request with which a member joins a consumer on another node. */
 export const consumerJoinFor040 = { takesTurns: true } as const;
+
+/** A leader of 0.4.0 delivers records of every version, so a member of a consumer fails those that it does not know. */
+export function refuseLaterVersionsFrom040(
+  convert: EventConversion,
+  isKnown: (header: string) => boolean,
+): EventConversion {
+  return (event) => {
+    const header = event.headers[versionHeader];
+    if (header === undefined || isKnown(header)) return convert(event);
+    throw new ClusterError('incompatible', `this program does not know the event ${header}: upgrade it`);
+  };
+}
 
 /**
  * True for a node of 0.4.0 with a data directory but without the option `copies`. It neither lists its streams as sinks,

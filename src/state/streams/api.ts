@@ -328,6 +328,8 @@ export interface ConsumerInfo {
   readonly deadLettered: number;
   /** Number of programs that are consuming events now. */
   readonly members: number;
+  /** Set while an event waits because no program of the consumer has at least this version of its typed event. */
+  readonly awaitedVersion?: string;
 }
 
 /** Options of `streams.open`. */

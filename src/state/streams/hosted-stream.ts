@@ -336,7 +336,7 @@ export class HostedStream {
       const fields = { stream: this.leader.name, consumer: name, topics: formatValue(requested.patterns) };
       this.#parts.logger.warn("a program without topics gets only those of its consumer; give '/**' for all", fields);
     }
-    return this.findConsumer(name).join(sink, requested);
+    return this.findConsumer(name).join(sink, requested, request.event);
   }
 
   /** Creates a consumer that was created on the other side of a network partition, unless it exists here too. */

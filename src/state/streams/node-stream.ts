@@ -1,5 +1,7 @@
 import { ClusterError } from '../../base/errors.ts';
 import { normalizeTopic } from '../../base/topic.ts';
+import { findReceiverVersion } from '../../cluster/bus/event-version.ts';
+import { refuseLaterVersionsFrom040 } from '../../host/upgrade-from-0.4.ts';
 import type {
   AppendOptions,
   AppendReceipt,
@@ -15,6 +17,7 @@ import { messagingAttributes } from '../../io/metrics/tracing.ts';
 import { AppendQueue } from './append-queue.ts';
 import { checkAppendOptions } from './append-options.ts';
 import { toSettings } from './consumers/consumer-options.ts';
+import { createVersionFilter } from './consumers/member-version.ts';
 import { checkStreamName } from './definition.ts';
 import { checkAfter, findMergeGap } from './reading/check-last-event.ts';
 import { EventReader } from './reading/event-reader.ts';
@@ -89,8 +92,11 @@ export class NodeStream implements EventStream {
 
   consumer(name: string, options: ConsumerOptions = {}): StreamConsumer {
     checkStreamName('the name of a consumer', name);
-    const request = { stream: this.name, consumer: name, settings: toSettings(options) };
-    return new NodeConsumer(request, this.#parts, this.#parts.versionMismatches.findCheckedConversion(options));
+    const event = findReceiverVersion(options);
+    const request = { stream: this.name, consumer: name, settings: toSettings(options), event };
+    const convert = this.#parts.versionMismatches.findCheckedConversion(options);
+    const checked = event && convert && refuseLaterVersionsFrom040(convert, createVersionFilter(event));
+    return new NodeConsumer(request, this.#parts, checked ?? convert);
   }
 
   async info(): Promise<StreamInfo> {

@@ -11,6 +11,7 @@ import type { NewRecord } from './machine/packed-records.ts';
 import type { Chunk } from './machine/chunk.ts';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.ts';
 import type { ConsumerSettings } from './consumers/consumer-options.ts';
+import type { MemberVersion } from './consumers/member-version.ts';
 import type { LogGeneration } from './generations/log-generations.ts';
 import type { StartPoint } from './reading/start-point.ts';
 
@@ -135,6 +136,8 @@ export interface ConsumerRequest {
   readonly stream: string;
   readonly consumer: string;
   readonly settings: ConsumerSettings;
+  /** Set for a member that consumes a typed event, and must get no record of a later version. */
+  readonly event?: MemberVersion | undefined;
 }
 
 /** Hints on how a batch of records is appended. */

@@ -12,6 +12,13 @@ export function satisfiesVersion(offered: string, expected: string): boolean {
   return isCompatibleChange && (left.numbers[differsAt] ?? 0) > (right.numbers[differsAt] ?? 0);
 }
 
+/** Says whether `version` comes before `other` in the order of Semantic Versioning. */
+export function isEarlierVersion(version: string, other: string): boolean {
+  const [left, right] = [parseVersion(version), parseVersion(other)];
+  const differences = left.numbers.map((number, index) => number - (right.numbers[index] ?? 0));
+  return (differences.find((one) => one !== 0) ?? comparePrereleases(left.prerelease, right.prerelease)) < 0;
+}
+
 /** Ignores build metadata, and anything else after the three numbers that is not a prerelease. */
 function parseVersion(version: string): {
   readonly numbers: readonly number[];

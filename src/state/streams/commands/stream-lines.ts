@@ -1,6 +1,7 @@
 /** The text output of the commands `scalebus stream` and `scalebus consumer`. */
 import pc from 'picocolors';
 import { timeToText } from '../../../base/date-text.ts';
+import { escapeControls } from '../../../base/log-text.ts';
 import { toJson } from '../../../base/plain-json.ts';
 import { eventToLine } from '../../../host/commands/event-line.ts';
 import type { ConsumerInfo, StreamInfo, UpstreamInfo } from '../api.ts';
@@ -61,10 +62,12 @@ export function ofPartition(partition: number | undefined): string {
 
 /** Formats a consumer with its position and counters. */
 export function consumerToLine(consumer: ConsumerInfo): string {
-  const { name, position, pending, inFlight, oldestMs, redelivered, deadLettered, members } = consumer;
+  const { name, position, pending, inFlight, oldestMs, redelivered, deadLettered, members, awaitedVersion } = consumer;
+  const versionNote =
+    awaitedVersion === undefined ? '' : pc.red(`, waits for version ${escapeControls(awaitedVersion)}`);
   const deadLetterNote = deadLettered > 0 ? pc.red(`, ${deadLettered} given up`) : '';
   const age = pending === 0 ? '' : `, oldest ${Math.round(oldestMs / 1000)} s`;
-  return `${pc.cyan(name)} at record ${position}: ${pending} pending${age}, ${inFlight} in flight, ${redelivered} repeated${deadLetterNote}, ${members} programs`;
+  return `${pc.cyan(name)} at record ${position}: ${pending} pending${age}, ${inFlight} in flight, ${redelivered} repeated${deadLetterNote}, ${members} programs${versionNote}`;
 }
 
 /**

@@ -23,6 +23,7 @@ import type { ConsumerInfo } from '../api.ts';
 import { type ConsumerSettings, consumerSubject, type StoredSettings, toRules } from './consumer-options.ts';
 import { EarlierTopics } from './earlier-topics.ts';
 import { MemberOptions } from './member-options.ts';
+import { createVersionFilter, headerToVersion, type MemberVersion } from './member-version.ts';
 import { ConsumerReader, type OpenRecord, recordsToBatch } from './consumer-reader.ts';
 import type { Reading } from '../limited-series.ts';
 import { findRecordTime } from '../record-time.ts';
@@ -145,6 +146,8 @@ export class ConsumerCoordinator {
   #nextReadAtMs = 0;
   /** Clears the warning that an event cannot be appended to the dead-letter stream. */
   #clearDeadLetterWarning: (() => void) | undefined;
+  /** The warning that an event waits for a member with a later version. */
+  #upgradeWarning: { readonly sequence: number; readonly version: string; readonly clear: () => void } | undefined;
 
   constructor(parts: ConsumerParts) {
     this.name = parts.name;
@@ -220,6 +223,7 @@ export class ConsumerCoordinator {
       redelivered,
       deadLettered,
       members: this.#members.size,
+      ...(this.#upgradeWarning && { awaitedVersion: this.#upgradeWarning.version }),
     };
   }
 
@@ -238,10 +242,11 @@ export class ConsumerCoordinator {
   }
 
   /** Adds a member, whose program has the options `memberSettings`. `sink` receives its events. */
-  join(sink: MemberSink, memberSettings: ConsumerSettings): MemberPort {
+  join(sink: MemberSink, memberSettings: ConsumerSettings, version?: MemberVersion): MemberPort {
     const removeOptions = this.#options.add(memberSettings);
     const id = (this.#lastMemberId += 1);
     this.#members.set(id, { sink, records: [], attempts: [] });
+    if (version !== undefined) this.#machine.setFilter(id, createVersionFilter(version));
     return {
       request: (count) => {
         this.#machine.addCredit(id, count);
@@ -315,6 +320,7 @@ export class ConsumerCoordinator {
     this.#endPause?.();
     this.#clearReadWarning?.();
     this.#clearDeadLetterWarning?.();
+    this.#upgradeWarning?.clear();
     for (const { sink } of this.#members.values()) sink.end(error);
     this.#members.clear();
     this.#finishListeners?.tell();
@@ -485,6 +491,31 @@ export class ConsumerCoordinator {
     // `deliver` returns true if the attempts must be stored before the events are sent.
     if (this.#machine.deliver(now, this.#effects)) void this.#storeAndSend();
     else this.#flushDeliveries();
+    this.#updateUpgradeWarning();
+  }
+
+  #updateUpgradeWarning(): void {
+    const parked = this.#machine.firstParked;
+    const previous = this.#upgradeWarning;
+    if (parked?.sequence === previous?.sequence) return;
+    previous?.clear();
+    this.#upgradeWarning = undefined;
+    if (parked?.version === undefined) return;
+    const { concerns, logger, stream } = this.#parts;
+    const { sequence } = parked;
+    const version = headerToVersion(parked.version);
+    if (version !== previous?.version) {
+      const text = 'a consumer waits for a program that knows the version of an event: upgrade it';
+      logger.warn(text, { stream, consumer: this.name, sequence, version });
+    }
+    const clear = concerns.raise({
+      kind: 'stopped',
+      check: 'version',
+      subject: `the version of ${consumerSubject(stream, this.name)}`,
+      message: `Event ${sequence} has version ${version}, which no program of the consumer knows. It waits, and so do later events of its key.`,
+      remedy: `Start a program of the consumer with version ${version} of the event. It resumes automatically.`,
+    });
+    this.#upgradeWarning = { sequence, version, clear };
   }
 
   #flushDeliveries(): void {

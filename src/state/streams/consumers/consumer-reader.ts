@@ -1,3 +1,4 @@
+import { versionHeader } from '../../../cluster/bus/event-conversion.ts';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
 import type { ConsumerMachine, ConsumerState } from '../machine/consumer-machine.ts';
 import { RecordHeadReader } from '../machine/record-head.ts';
@@ -171,6 +172,6 @@ export class ConsumerReader {
     // A record with `missed` is not an event. It marks a time in which the stream recorded nothing.
     if (head === undefined || head.missed !== undefined) return;
     this.records.set(sequence, { sequence, batch, start: cursor.recordStart, end: valueEnd });
-    machine.offer(sequence, shortenKey(head.key ?? cursor.topic), attemptCount);
+    machine.offer(sequence, shortenKey(head.key ?? cursor.topic), attemptCount, head.headers[versionHeader]);
   }
 }

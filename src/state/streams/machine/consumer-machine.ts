@@ -26,6 +26,9 @@ export interface ConsumerEffects {
   forget(sequence: number): void;
 }
 
+/** Says whether a member may get an event with this version header. */
+export type VersionFilter = (version: string) => boolean;
+
 /** An event that was read and not finished when the state was stored. */
 export interface OpenEvent {
   readonly sequence: number;
@@ -79,6 +82,9 @@ export interface OpeningState {
  * After `attemptsMax` deliveries it goes to the dead-letter stream. A late acknowledgement of an earlier delivery
  * counts, but a late failure does not.
  *
+ * An event with a version goes only to a member whose `VersionFilter` accepts it. While there is none, the event is
+ * `parked`: it uses no attempt, holds back only its own key, and is queued again when such a member joins.
+ *
  * When a member is lost, any of its events may have crashed it. After a second crash, or for its last attempt, such an
  * event is *isolated*: its member gets no other event. A crash sends an event to the dead-letter stream only if it was
  * isolated. The member's process may run other consumers too, so the last attempt waits for an exclusive _turn_ if the
@@ -123,6 +129,9 @@ export class ConsumerMachine {
   readonly #lastOfKey = new Map<string, WorkItem>();
   /** The *credit* of each member: how many more events it has requested. */
   readonly #credits = new Map<number, number>();
+  /** The filters of the members that consume a typed event. The others get every version. */
+  readonly #filters = new Map<number, VersionFilter>();
+  readonly #parked = new Set<WorkItem>();
   /** Members with credit, in round-robin order. */
   #readyMembers: number[] = [];
   #readPosition: number;
@@ -164,6 +173,11 @@ export class ConsumerMachine {
   get offerCapacity(): number {
     if (this.#credits.size === 0) return 0;
     return Math.max(0, this.#rules.inFlightMax * openFactor - this.#openEvents.size);
+  }
+
+  /** The event that has waited longest for a member that knows its version. */
+  get firstParked(): Pick<WorkItem, 'sequence' | 'version'> | undefined {
+    return this.#parked.size === 0 ? undefined : this.#parked.values().next().value;
   }
 
   /** When `tick` is due; infinite if no deadline is pending. */
@@ -228,8 +242,8 @@ export class ConsumerMachine {
   }
 
   /** Adds the next event of the stream. Sequences must increase, and skipped ones count as finished. */
-  offer(sequence: number, key: string, attempt = 0): void {
-    const item = createWorkItem(sequence, key);
+  offer(sequence: number, key: string, attempt = 0, version?: string): void {
+    const item = createWorkItem(sequence, key, version);
     item.attempt = attempt;
     this.#readPosition = Math.max(this.#readPosition, sequence + 1);
     this.#bySequence.set(sequence, item);
@@ -251,8 +265,14 @@ export class ConsumerMachine {
     for (const one of this.#pendingNotes.keys()) if (one < sequence) this.#pendingNotes.delete(one);
   }
 
+  /** Restricts the versions that a member gets. It must precede the member's first credit. */
+  setFilter(member: number, filter: VersionFilter): void {
+    this.#filters.set(member, filter);
+  }
+
   /** Lets a member receive `count` more events. The first call registers the member. */
   addCredit(member: number, count: number): void {
+    if (!this.#credits.has(member)) this.#unparkFor(member);
     const credit = this.#credits.get(member) ?? 0;
     this.#credits.set(member, credit + count);
     if (credit === 0 && count > 0) this.#readyMembers.push(member);
@@ -295,6 +315,7 @@ export class ConsumerMachine {
       this.#redeliver(now, item, { delayMs: 0, reason: 'its consumer left' }, effects);
     }
     this.#credits.delete(member);
+    this.#filters.delete(member);
   }
 
   /**
@@ -314,6 +335,7 @@ export class ConsumerMachine {
       }
       const member = this.#takeMember(item);
       if (member === undefined) {
+        if (this.#parkIfRefused(item)) continue;
         this.#waitingForMember = item;
         break;
       }
@@ -445,14 +467,36 @@ export class ConsumerMachine {
   }
 
   /** Removes the next member that is eligible for this event from `#readyMembers`, and returns it. */
-  #takeMember({ crashes, attempt }: WorkItem): number | undefined {
+  #takeMember(item: WorkItem): number | undefined {
+    const { crashes, attempt } = item;
     const needsIsolation = crashes > 1 || (crashes === 1 && attempt + 1 >= this.#rules.attemptsMax);
-    if (!needsIsolation && this.#isolated.size === 0) return this.#readyMembers.shift();
+    const takesNext = !needsIsolation && this.#isolated.size === 0 && this.#accepts(this.#readyMembers[0] ?? -1, item);
+    if (takesNext) return this.#readyMembers.shift();
     const busy = needsIsolation ? this.#listBusy() : this.#isolated;
-    const index = this.#readyMembers.findIndex((one) => !busy.has(one));
+    const index = this.#readyMembers.findIndex((one) => !busy.has(one) && this.#accepts(one, item));
     const [member] = index < 0 ? [] : this.#readyMembers.splice(index, 1);
     if (needsIsolation && member !== undefined) this.#isolated.add(member);
     return member;
+  }
+
+  #accepts(member: number, { version }: WorkItem): boolean {
+    return version === undefined || this.#filters.get(member)?.(version) !== false;
+  }
+
+  /** Parks an event, and returns true, if no member accepts its version. */
+  #parkIfRefused(item: WorkItem): boolean {
+    for (const member of this.#credits.keys()) if (this.#accepts(member, item)) return false;
+    item.state = 'parked';
+    this.#parked.add(item);
+    return true;
+  }
+
+  #unparkFor(member: number): void {
+    for (const item of this.#parked) {
+      if (!this.#accepts(member, item)) continue;
+      this.#parked.delete(item);
+      this.#queueAgain(item);
+    }
   }
 
   #listBusy(): ReadonlySet<number> {
@@ -507,6 +551,7 @@ export class ConsumerMachine {
 
   #deadLetter(item: WorkItem, reason: string, effects: ConsumerEffects): void {
     if (item.state === 'flying') this.#endFlight(item);
+    else this.#parked.delete(item);
     item.state = 'burying';
     item.reason = reason;
     this.#mayHaveNotes = true;
@@ -516,6 +561,7 @@ export class ConsumerMachine {
 
   #finish(item: WorkItem, effects: ConsumerEffects): void {
     if (item.state === 'flying') this.#endFlight(item);
+    else this.#parked.delete(item);
     // If the event was itself waiting behind another one, its successor takes its place and keeps waiting.
     const wasBehind = item.state === 'behind';
     item.state = 'finished';

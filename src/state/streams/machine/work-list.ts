@@ -7,6 +7,8 @@
 export interface WorkItem {
   readonly sequence: number;
   readonly key: string;
+  /** The version header of a typed event. */
+  readonly version: string | undefined;
   /** Deliveries so far. */
   attempt: number;
   /** The last attempt that the consumer's counters include. */
@@ -29,12 +31,13 @@ export interface WorkItem {
    * The stage of the event:
    * - `queued`: waits for a member.
    * - `behind`: waits until an earlier event of its key is finished.
+   * - `parked`: waits for a member that knows its version.
    * - `flying`: is in flight to a member, or being handled by it.
    * - `resting`: waits for its retry delay.
    * - `burying`: is being written to the dead-letter stream.
    * - `finished`: is no longer in any list.
    */
-  state: 'queued' | 'behind' | 'flying' | 'resting' | 'burying' | 'finished';
+  state: 'queued' | 'behind' | 'parked' | 'flying' | 'resting' | 'burying' | 'finished';
   /** The member that has the event, while it is `flying`. -1 before the first delivery. */
   member: number;
   /** The deadline of the state `flying` or `resting`. */
@@ -48,10 +51,11 @@ export interface WorkItem {
 }
 
 /** Creates an item that is in no list. */
-export function createWorkItem(sequence: number, key: string): WorkItem {
+export function createWorkItem(sequence: number, key: string, version: string | undefined): WorkItem {
   return {
     sequence,
     key,
+    version,
     attempt: 0,
     countedAttempt: 0,
     crashes: 0,

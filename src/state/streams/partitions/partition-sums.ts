@@ -39,6 +39,7 @@ export function sumStreams(name: string, partitions: readonly StreamInfo[]): Str
 
 /** Aggregates the `ConsumerInfo` of one consumer in all partitions. */
 export function sumConsumers(name: string, all: readonly ConsumerInfo[]): ConsumerInfo {
+  const awaitedVersion = all.find((one) => one.awaitedVersion !== undefined)?.awaitedVersion;
   return {
     name,
     position: 1 + sum(all, ({ position }) => position - 1),
@@ -49,6 +50,7 @@ export function sumConsumers(name: string, all: readonly ConsumerInfo[]): Consum
     deadLettered: sum(all, ({ deadLettered }) => deadLettered),
     // Each program joins every partition, so a sum would count it many times.
     members: Math.max(...all.map(({ members }) => members)),
+    ...(awaitedVersion !== undefined && { awaitedVersion }),
   };
 }
 

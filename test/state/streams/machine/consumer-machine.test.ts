@@ -44,6 +44,28 @@ describe('ConsumerMachine', () => {
     assert.deepEqual([machine.inFlight, machine.open, machine.position, machine.offerCapacity], [3, 4, 1, 4]);
   });
 
+  it('parks an event until a member accepts its version, and holds back only its key', () => {
+    const out = new Effects();
+    const machine = new ConsumerMachine(rules, 1);
+    machine.setFilter(1, (version) => version === 'old');
+    machine.addCredit(1, 10);
+    machine.offer(1, 'a', 0, 'new');
+    machine.offer(2, 'a', 0, 'old');
+    machine.offer(3, 'b', 0, 'old');
+    machine.offer(4, 'c', 0, 'new');
+    machine.offer(5, 'd', 0, 'new');
+    machine.deliver(0, out);
+    assert.deepEqual([out.take(), machine.firstParked?.sequence], [['3#1 to 1'], 1]);
+    machine.done(4, out);
+    machine.addCredit(2, 1);
+    machine.deliver(0, out);
+    assert.deepEqual([out.take(), machine.firstParked], [['forget 4', '1#1 to 2'], undefined]);
+    machine.done(1, out);
+    machine.leave(0, 2, out);
+    machine.deliver(0, out);
+    assert.deepEqual([out.take(), machine.firstParked?.sequence], [['forget 1', '2#1 to 1'], 5]);
+  });
+
   it('takes an event back only from the member that has it, only once, and keeps the order of its key', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
