@@ -134,6 +134,7 @@ export type {
   HandledEvent,
   HandleOptions,
   ReadOptions,
+  RunningHandler,
   StreamConsumer,
   StreamDefinition,
   StreamEvent,

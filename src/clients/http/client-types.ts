@@ -36,7 +36,7 @@ interface JobRequest extends PollOptions {
   /** The name of the job. */
   readonly job: string;
   /** The options of the job, as for `jobs.define`. */
-  readonly options?: Omit<JobOptions, 'concurrency'>;
+  readonly options?: Omit<JobOptions, 'signal' | 'concurrency'>;
 }
 
 interface ConsumerRequest extends PollOptions {
@@ -45,7 +45,7 @@ interface ConsumerRequest extends PollOptions {
   /** The name of the consumer. */
   readonly consumer: string;
   /** The options of the consumer, as for `stream.consumer`. */
-  readonly options?: ConsumerOptions;
+  readonly options?: Omit<ConsumerOptions, 'signal'>;
 }
 
 interface ServiceRequest extends LeaseOptions {
@@ -116,7 +116,7 @@ export interface ClusterClient {
   startJobs(job: string, runs: readonly JobStart[]): Promise<readonly boolean[]>;
   /** Rejects with `not-found` for an unknown id. */
   jobInfo(job: string | JobContract, id: string): Promise<JobInfo>;
-  append(stream: string, value: unknown, options?: AppendOptions): Promise<AppendReceipt>;
+  append(stream: string, value: unknown, options?: Omit<AppendOptions, 'signal'>): Promise<AppendReceipt>;
   publish(topic: string, value: unknown, options?: Pick<PublishOptions, 'key' | 'headers'>): Promise<Receipt>;
   call(service: string, method: string, input?: unknown): Promise<unknown>;
   /**

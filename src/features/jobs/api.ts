@@ -8,10 +8,10 @@ import type { ErrorRecord } from '../../base/error-record.ts';
 import type { RegistryCondition } from '../../state/registry/api/registry-backend.ts';
 import type { JobContract } from './define-job.ts';
 import type { JobListState } from './job-states.ts';
-import type { JobListOptions, JobOptions, JobTime, JobWaitOptions } from './options.ts';
+import type { JobListOptions, JobOptions, JobStart, JobTime, JobWaitOptions, NewJobRun } from './options.ts';
 
 export type { JobListState } from './job-states.ts';
-export type { JobListOptions, JobOptions, JobTime, JobWaitOptions } from './options.ts';
+export type { JobListOptions, JobOptions, JobStart, JobTime, JobWaitOptions, NewJobRun } from './options.ts';
 
 /** One attempt of a run, as its handler sees it. */
 export interface JobRun<Input = unknown> {
@@ -66,7 +66,7 @@ export interface ProxyRun extends ActiveJobRun {
 }
 
 /** A job that is defined on behalf of workers in other processes. */
-export interface ProxyJob extends DefinedJob {
+export interface ProxyJob extends Pick<DefinedJob, 'stop'> {
   /**
    * Sets how many runs this node takes at a time from now on, which may be 0. It aborts nothing, and a run that the
    * node is already claiming may still arrive.
@@ -78,22 +78,6 @@ export interface ProxyJob extends DefinedJob {
 
 /** Executes a run. Its result is stored, and may be any value of up to 256 KiB that a call can send. */
 export type JobHandler<Input = unknown> = { handle(run: JobRun<Input>): unknown }['handle'];
-
-/** The run to pass to `add`. */
-export interface NewJobRun extends JobTime {
-  /** Any value that a call can send, up to 16 KiB as JSON, or 256 KiB if the job's runs can be in a stream. */
-  readonly input?: unknown;
-  /** Waiting runs with a higher priority begin first. An integer from -1,000,000 to 1,000,000. @defaultValue 0 */
-  readonly priority?: number;
-}
-
-/** The run to pass to `start`. */
-export interface JobStart extends NewJobRun {
-  /** 1 to 128 bytes. */
-  readonly id: string;
-  /** Replaces a finished run with this id, so that only an unfinished one prevents the start. @defaultValue false */
-  readonly reuseId?: boolean;
-}
 
 /** The run to pass to `start` for a typed job. */
 export type TypedJobStart<Input> = Omit<JobStart, 'input'> &
@@ -161,8 +145,8 @@ export interface JobSummary {
   readonly error?: string;
 }
 
-/** A job that this node runs. */
-export interface DefinedJob {
+/** A job that this node runs. `await using` stops it at the end of the block. */
+export interface DefinedJob extends AsyncDisposable {
   /**
    * Takes no more runs. Runs that do not end within the node's `drainMs` are aborted and move to another node.
    * Idempotent.
@@ -176,7 +160,7 @@ export interface DefinedJob {
 export interface Jobs {
   /**
    * Lets this node run a job. It also resolves during an outage of the registry. Rejects with `invalid-options` and
-   * `in-use`.
+   * `in-use`, and with `cancelled` if the `signal` is aborted already.
    */
   define<Parsed, Returned>(
     job: string | JobContract<unknown, unknown, Parsed, Returned>,

@@ -1,7 +1,8 @@
 import { checkSchemas } from '../../cluster/rpc/contract.ts';
 import type { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
-import { checkOptionNames } from '../../base/option-checks.ts';
 import { checkName } from '../../base/stored-values.ts';
+import { data } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
 
 type AnySchema = Parameters<typeof checkValue>[0];
 type Schema<In, Out> = AnySchema & {
@@ -33,7 +34,7 @@ export interface JobContract<Input = unknown, Result = unknown, Parsed = Input, 
   };
 }
 
-const schemaNames = new Set(['input', 'output']);
+const schemaFields = methodOptions({ input: data(), output: data() });
 
 /**
  * Gives a job its types. Every method of `node.jobs` takes the result in place of a name. Throws `invalid-value` or
@@ -48,8 +49,7 @@ export function defineJob<Input = unknown, Result = unknown, Parsed = Input, Ret
   schemas: JobSchemas<Input, Result, Parsed, Returned> = {},
 ): JobContract<Input, Result, Parsed, Returned> {
   checkName('the name of a job', name, 64);
-  checkOptionNames(schemas, schemaNames, `job ${name}`);
-  checkSchemas(schemas);
+  checkSchemas(schemaFields.read('defineJob', schemas));
   return { name, input: schemas.input, output: schemas.output };
 }
 

@@ -1,6 +1,5 @@
 import type { Retry } from '../../base/time/backoff.ts';
 import type { Resolved } from '../../config/field.ts';
-import { read } from '../../config/read.ts';
 import { JobSchedule } from './job-schedule.ts';
 import type { ClaimLimits } from './machine/job-rules.ts';
 import { jobFields, type JobOptions } from './options.ts';
@@ -17,7 +16,7 @@ export interface JobSettings extends Required<
 
 /** Validates the options of a job. Throws `invalid-options`. */
 export function resolveJobSettings(options: JobOptions, nowMs: number): JobSettings {
-  const { at, timeZone, retry, ...settings } = read(jobFields, options, { ownerName: 'a job' });
+  const { at, timeZone, retry, signal: _signal, ...settings } = jobFields.read('a job', options);
   return {
     lateMsMax: Number.MAX_SAFE_INTEGER,
     ...settings,

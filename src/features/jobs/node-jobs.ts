@@ -1,12 +1,9 @@
-import { filterValue } from '../../cluster/rpc/serving/schema-check.ts';
-import { read as readOptions } from '../../config/read.ts';
 import { onAbort, unlessAborted } from '../../base/abort-listener.ts';
 import { after } from '../../base/clock.ts';
 import { BoundedMap } from '../../base/collections/bounded-map.ts';
 import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.ts';
 import { WarningLog } from '../../base/warning-log.ts';
-import { checkFunction, checkInteger, checkOptionNames, optionError } from '../../base/option-checks.ts';
-import { checkName } from '../../base/stored-values.ts';
+import { checkFunction, optionError } from '../../base/option-checks.ts';
 import { nextTurn, sleep, within } from '../../base/time/waiting.ts';
 import type { Lags } from '../../host/lags.ts';
 import { countRows, eachPage, takeRows } from '../../host/operations/paging.ts';
@@ -35,7 +32,7 @@ import type { JobsDeps } from './job-deps.ts';
 import { createAttemptCounter } from './job-metrics.ts';
 import { endedToStatus, headToEnded, headToInfo, idToKey } from './job-records.ts';
 import { isPlannedTime } from './job-schedule.ts';
-import { type BulkAction, bulkStates, type JobListState, resultErrorTexts } from './job-states.ts';
+import { type BulkAction, type JobListState, resultErrorTexts } from './job-states.ts';
 import { JobStore } from './job-store.ts';
 import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.ts';
 import { createRun, type RunChange, scheduledKey } from './machine/run-records.ts';
@@ -44,20 +41,16 @@ import type { QueueLeaders } from './stream/queue-leaders.ts';
 import { resolveJobSettings } from './job-settings.ts';
 import { JobWorker } from './job-worker.ts';
 import { findHeldLease, LeasedRun } from './leased-run.ts';
-import { listFields, priorityMax, timeFields, waitFields } from './options.ts';
+import { addFields, bulkFilters, jobFields, listFields, timeFields, waitFields } from './options.ts';
 import { RunIsolation } from './machine/probation.ts';
-import { toReceived } from '../../io/codec/data-codec.ts';
-import { inputToJobValue } from './job-values.ts';
 import { cancelRun, changePage, retryRun } from './run-actions.ts';
+import { checkRunId, findDueAtMs, readRunStart, type RunStart } from './run-start.ts';
 import { mayBeCut } from './stream/queue-contract.ts';
 import type { BulkPage } from './wires.ts';
 
 /** The reasons why a run waits are only a hint, so they must not delay the response for long. */
 const waitReasonsMs = 1000;
 
-const addNames = new Set(['input', 'delay', 'delayMs', 'at', 'priority']);
-const startNames = new Set(['id', ...addNames, 'reuseId']);
-const filterNames = new Set(['state']);
 /** Interval at which `wait` checks a scheduled run, which has no key of its own that could be watched. */
 const scheduledPollMs = 500;
 /** Number of runs that `startMany` validates in one turn of the event loop. */
@@ -67,8 +60,6 @@ const storesMax = 1000;
 /** How often `cancel` tries while the run keeps changing, before it rejects with `conflict`. */
 const cancelTriesMax = 20;
 
-/** The change that starts a run. `needsStream` is set if its input is too large for the registry. */
-type StartChange = RunChange & { readonly needsStream: true | undefined };
 type Job = string | JobContract;
 type StateFilter = { readonly state: JobListState };
 
@@ -109,9 +100,12 @@ export class NodeJobs implements Jobs {
 
   async define(job: Job, options: JobOptions, handler: (run: ActiveJobRun) => unknown): Promise<DefinedJob> {
     checkFunction('the handler of a job', handler);
+    const { signal } = jobFields.read('jobs.define', options);
+    if (signal?.aborted === true) throw ClusterError.from(signal.reason, 'cancelled');
     const workerFields = { workerName: this.#deps.nodeName, isolation: this.#runIsolation };
-    const worker = this.#addWorker(job, options, { ...workerFields, handler: (run) => handler(run) });
-    return { stop: () => worker.stop() };
+    const worker = this.#addWorker(job, options, { ...workerFields, handler: (run) => handler(run) }, signal);
+    const stop = (): Promise<void> => worker.stop();
+    return { stop, [Symbol.asyncDispose]: stop };
   }
 
   /**
@@ -148,14 +142,13 @@ export class NodeJobs implements Jobs {
   }
 
   async add(job: Job, run: NewJobRun = {}): Promise<string> {
-    checkOptionNames(run, addNames, 'add');
     const id = this.#deps.createRunId();
-    await this.start(job, { ...run, id });
+    await this.start(job, { ...addFields.read('add', run), id });
     return id;
   }
 
   async startMany(job: Job, runs: readonly JobStart[]): Promise<boolean[]> {
-    const { name, input: schema } = toContract(job);
+    const contract = toContract(job);
     const uncheckedRuns: unknown = runs;
     if (!Array.isArray(uncheckedRuns)) throw optionError('runs', 'give an array', uncheckedRuns);
     const headers = this.#deps.contexts?.findHeaders();
@@ -165,24 +158,20 @@ export class NodeJobs implements Jobs {
     let needsStream = false;
     // Copy the array, because the caller may reuse it while this loop awaits.
     for (const run of runs.slice()) {
-      let change: StartChange;
+      const nowMs = this.#deps.clock.wallMs();
+      let start: RunStart;
       try {
-        change = this.#toStartChange(run, headers);
-        if (schema !== undefined) {
-          // Validate the input in the form in which the handler will receive it, after encoding and decoding.
-          const received = toReceived(run.input);
-          const input = await filterValue(schema, received, `the input of ${name}`);
-          if (input !== received) change = this.#toStartChange({ ...run, input }, headers);
-        }
+        start = await readRunStart(contract, run, nowMs);
       } catch (error) {
         throw runs.length === 1 ? error : addRunToError(error, run, keys.length);
       }
-      needsStream ||= change.needsStream === true;
-      if (run.reuseId === true) reused.add(change.key);
+      const change = toStartChange(start, headers, nowMs);
+      needsStream ||= start.value.needsStream === true;
+      if (start.reuseId) reused.add(change.key);
       if (!changesByKey.has(change.key)) changesByKey.set(change.key, change);
       if (keys.push(change.key) % runsPerTurn === 0) await nextTurn(this.#deps.clock);
     }
-    const store = this.#storeOf(name);
+    const store = this.#storeOf(contract.name);
     if (needsStream) await store.requireStream();
     const added = await store.add([...changesByKey.values()], reused);
     // `delete` is true only once per key, so of several runs with the same id only the first counts as new.
@@ -211,7 +200,7 @@ export class NodeJobs implements Jobs {
     options?: JobListOptions,
   ): Promise<JobPage<Input, Result>>;
   async list(job: Job, options: JobListOptions = {}): Promise<JobPage> {
-    const { state, after: cursor = '', limit } = readOptions(listFields, options, { ownerName: 'list' });
+    const { state, after: cursor = '', limit } = listFields.read('list', options);
     if (!isCursor(cursor)) throw optionError('after', 'give the cursor with which an earlier list has ended', cursor);
     // One extra run shows whether there is another page.
     const heads = await this.#storeOf(job).list({ state, after: cursor, count: countRows(limit) + 1 });
@@ -274,7 +263,7 @@ export class NodeJobs implements Jobs {
 
   async retry(job: Job, id: string, time: JobTime = {}): Promise<boolean> {
     const store = this.#storeOf(job);
-    const dueAtMs = this.#findDueAtMs(time, 'retry');
+    const dueAtMs = findDueAtMs(timeFields.read('retry', time), this.#deps.clock.wallMs());
     const head = await findRunById(store, id);
     if (head?.state !== 'failed' && head?.state !== 'cancelled') return false;
     if (headToEnded(head).run === undefined) {
@@ -306,10 +295,7 @@ export class NodeJobs implements Jobs {
 
   /** Applies an action to one page of the runs in a state. `cursor` is `next` of the previous page, or empty. */
   async changePage(job: Job, action: BulkAction, filter: StateFilter, cursor: string): Promise<BulkPage> {
-    checkOptionNames(filter, filterNames, `${action}All`);
-    const states: readonly JobListState[] = bulkStates[action];
-    const { state } = filter;
-    if (!states.includes(state)) throw optionError('state', `give one of ${states.join(', ')}`, state);
+    const { state } = bulkFilters[action].read(`${action}All`, filter);
     return changePage(this.#storeOf(job), { action, state, after: cursor }, this.#deps);
   }
 
@@ -334,7 +320,7 @@ export class NodeJobs implements Jobs {
   async wait(job: Job, id: string, options: JobWaitOptions = {}): Promise<JobStatus> {
     const { clock } = this.#deps;
     const store = this.#storeOf(job);
-    const { waitMs, signal } = readOptions(waitFields, options, { ownerName: 'wait' });
+    const { waitMs, signal } = waitFields.read('wait', options);
     const abort = new AbortController();
     const timeoutMessage = `the run ${id} of ${store.name} has not ended within ${waitMs} ms: ask for its status`;
     const cancelTimer = clock.setTimer(after(clock.now(), waitMs), () =>
@@ -380,48 +366,24 @@ export class NodeJobs implements Jobs {
     this.leaders.close();
   }
 
-  /** When a run is due, or `undefined` if it may begin now. */
-  #findDueAtMs(time: JobTime, of: string): number | undefined {
-    const { delayMs, at } = readOptions(timeFields, time, { ownerName: of });
-    if (delayMs !== undefined && at !== undefined) {
-      throw new ClusterError('invalid-options', 'give delay or at, not both');
-    }
-    const nowMs = this.#deps.clock.wallMs();
-    const dueAtMs = at === undefined ? nowMs + (delayMs ?? 0) : Math.ceil(Number(at));
-    return dueAtMs > nowMs ? dueAtMs : undefined;
-  }
-
-  #toStartChange(run: JobStart, headers: unknown): StartChange {
-    checkOptionNames(run, startNames, 'start');
-    const { id, input, priority, reuseId = false, ...time } = run;
-    if (typeof reuseId !== 'boolean') throw optionError('reuseId', 'give true or false', reuseId);
-    const key = keyOf(id);
-    if (priority !== undefined) checkInteger('priority', priority, -priorityMax, priorityMax);
-    const dueAtMs = Object.keys(time).length === 0 ? undefined : this.#findDueAtMs(time, 'start');
-    // The input is stored without the schema's conversions, because each attempt applies the schema again.
-    const { json, packed, needsStream } = inputToJobValue(input);
-    const createdAtMs = this.#deps.clock.wallMs();
-    return {
-      key,
-      expected: 'unknown',
-      version: 0,
-      record: Object.assign(createRun(id, json), { packed, headers, dueAtMs, priority, createdAtMs }),
-      needsStream,
-    };
-  }
-
   #addWorker(
     job: Job,
     options: JobOptions,
     workerFields: Pick<JobContext, 'workerName' | 'isolation' | 'handler'>,
+    signal?: AbortSignal,
   ): JobWorker {
     const context = { ...this.#toContext(job, options), ...workerFields };
     const key = `${context.workerName}/${context.name}`;
     if (this.#workers.has(key)) {
       throw new ClusterError('in-use', `this node has defined the job ${context.name} already`);
     }
+    const onGone = (): void => {
+      this.#workers.delete(key);
+      unlisten?.();
+    };
     // `runOutside` keeps the worker from inheriting the async context of the caller.
-    const worker = runOutside(() => new JobWorker(context, () => this.#workers.delete(key)));
+    const worker = runOutside(() => new JobWorker(context, onGone));
+    const unlisten = signal && onAbort(signal, () => void worker.stop());
     this.#workers.set(key, worker);
     return worker;
   }
@@ -464,6 +426,11 @@ async function findRunById(store: JobStore, id: string): Promise<RunHead | undef
   return undefined;
 }
 
+function toStartChange({ id, value, dueAtMs, priority }: RunStart, headers: unknown, createdAtMs: number): RunChange {
+  const record = Object.assign(createRun(id, value.json), { packed: value.packed, headers, dueAtMs, priority, createdAtMs });
+  return { key: idToKey(id), expected: 'unknown', version: 0, record };
+}
+
 function addRunToError(cause: unknown, run: unknown, index: number): ClusterError {
   const { code, message, details } = ClusterError.from(cause, 'invalid-value');
   const id = readField(run, 'id');
@@ -484,6 +451,6 @@ function withoutInput({ input: _input, ...status }: JobInfo): JobStatus {
 }
 
 function keyOf(id: string): string {
-  checkName('the id of a run', id, 128);
+  checkRunId(id);
   return idToKey(id);
 }

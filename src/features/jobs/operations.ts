@@ -1,4 +1,5 @@
 import { boolean, choice, count, data, duration, fields, list } from '../../config/kinds.ts';
+import { findTimeMs } from '../../config/units.ts';
 import { textToTime } from '../../base/date-text.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { optionError } from '../../base/option-checks.ts';
@@ -299,7 +300,7 @@ function withTime<Input extends { readonly at?: string | number }>({
   if (at === undefined) return rest;
   if (typeof at === 'number') return { ...rest, atMs: at };
   // A lenient parser reads "10" as a month of the year 2001, so the run would begin immediately.
-  const atMs = /^\d{4}-\d\d-\d\d/.test(at) ? textToTime(at) : undefined;
+  const atMs = /^\d{4}-\d\d-\d\d/.test(at) ? (findTimeMs(at) ?? textToTime(at)) : undefined;
   if (atMs === undefined) throw optionError('at', 'give a date such as 2030-01-31T08:00:00Z', at);
   return { ...rest, atMs };
 }

@@ -1,10 +1,11 @@
 import type { Given } from '../../config/field.ts';
-import { choice, code, count, duration, fields, text } from '../../config/kinds.ts';
+import { boolean, choice, code, count, data, duration, fields, having, text, time } from '../../config/kinds.ts';
+import { methodOptions, signal } from '../../config/method-options.ts';
 import { retry } from '../../config/retry-field.ts';
-import { listStates } from './job-states.ts';
+import { bulkStates, listStates } from './job-states.ts';
 
 /** When and how a job runs. */
-export const jobFields = fields({
+export const jobFields = methodOptions({
   // The cron library would parse a string with a colon as a date.
   /** A cron expression with five fields, or six with the seconds first. @defaultValue the job runs only by `start` */
   at: text({ pattern: /^[^:]*$/, expected: "a cron expression such as '0 2 * * *'" }),
@@ -41,6 +42,8 @@ export const jobFields = fields({
    * finished runs.
    */
   keepMs: duration({ defaultValue: '7d', min: '1s' }),
+  /** Stops this node's worker, like `stop`. */
+  signal: signal(),
 });
 
 /** When and how a job runs. Each node follows its own options, so they may differ during a deploy. */
@@ -49,27 +52,53 @@ export interface JobOptions extends Given<typeof jobFields> {}
 /** Maximum absolute value of a priority. */
 export const priorityMax = 1_000_000;
 
-/** The latest time that a `Date` can represent. */
-const timeMsMax = 8.64e15;
-
 /** When a run begins. */
-export const timeFields = fields({
+export const timeFields = methodOptions({
   /** The run begins after this time. @defaultValue immediately */
   delayMs: duration({ min: 0, max: '3650d' }),
-  /** The run begins at this time: a `Date`, or milliseconds since 1970. @defaultValue immediately */
-  at: code<Date | number>(
-    'a Date, or milliseconds since 1970',
-    (value) =>
-      (typeof value === 'number' || (typeof value === 'object' && value !== null && 'getTime' in value)) &&
-      Math.abs(Number(value)) <= timeMsMax,
-  ),
+  /** The run begins at this time. @defaultValue immediately */
+  at: time(),
 });
 
 /** When a run begins. Give `delay` or `at`. */
 export interface JobTime extends Given<typeof timeFields> {}
 
+/** The run to pass to `add`. */
+export const addFields = methodOptions({
+  /** Any value that a call can send, up to 16 KiB as JSON, or 256 KiB if the job's runs can be in a stream. */
+  input: data(),
+  ...timeFields.shape,
+  /** Waiting runs with a higher priority begin first. @defaultValue 0 */
+  priority: count({ min: -priorityMax, max: priorityMax }),
+});
+
+/** The run to pass to `add`. */
+export interface NewJobRun extends Given<typeof addFields> {}
+
+/** The run to pass to `start`. */
+export const startFields = methodOptions({
+  /** 1 to 128 bytes. */
+  id: having(
+    code<string>('a string', (value) => typeof value === 'string'),
+    { required: true },
+  ),
+  ...addFields.shape,
+  /** Replaces a finished run with this id, so that only an unfinished one prevents the start. @defaultValue false */
+  reuseId: boolean(),
+});
+
+/** The run to pass to `start`. */
+export interface JobStart extends Given<typeof startFields> {}
+
+/** The filter of each action on all runs in a state. */
+export const bulkFilters = {
+  retry: methodOptions({ state: choice(bulkStates.retry, { required: true }) }),
+  cancel: methodOptions({ state: choice(bulkStates.cancel, { required: true }) }),
+  remove: methodOptions({ state: choice(bulkStates.remove, { required: true }) }),
+};
+
 /** The options of `list`. */
-export const listFields = fields({
+export const listFields = methodOptions({
   /** Only runs in this state. @defaultValue all */
   state: choice(listStates),
   /** The cursor `next` of the previous page. */
@@ -82,11 +111,11 @@ export const listFields = fields({
 export interface JobListOptions extends Given<typeof listFields> {}
 
 /** The options of `wait`. */
-export const waitFields = fields({
+export const waitFields = methodOptions({
   /** Ends the wait with `deadline-exceeded` after this time. The run continues. */
   waitMs: duration({ defaultValue: '1m', max: 0x7fff_ffff }),
   /** Ends the wait with `cancelled`. */
-  signal: code<AbortSignal>('an AbortSignal', (value) => typeof value === 'object' && value !== null),
+  signal: signal(),
 });
 
 /** Options of `wait`. */

@@ -1,18 +1,24 @@
 import type { Observable } from 'rxjs';
 import type { BusEvent } from '../../cluster/bus/api.ts';
 import type { Resolved } from '../../config/field.ts';
-import type { ClusterError } from '../../base/errors.ts';
+import type { Duration, Time } from '../../config/units.ts';
+import type { AppendOptions, LaterOptions } from './append-options.ts';
 import type {
   ConsumerOptions,
+  HandleOptions,
   retentionFields,
   sourceFields,
+  StreamDefineOptions,
   streamFields,
+  StreamOpenOptions,
   StreamSettings,
   StreamStart,
 } from './options.ts';
-import type { Duration } from '../../config/units.ts';
+import type { ReadOptions } from './reading/read-options.ts';
 
-export type { ConsumerOptions, StreamSettings } from './options.ts';
+export type { AppendOptions, LaterOptions } from './append-options.ts';
+export type { ConsumerOptions, HandleOptions, StreamOpenOptions, StreamSettings } from './options.ts';
+export type { ReadOptions, StreamGap } from './reading/read-options.ts';
 
 /**
  * Streams record events, so that programs can read past events and then follow new ones. All nodes that define the same
@@ -30,7 +36,7 @@ export interface Streams {
    * of the leader has no capacity for a new stream. `partitions` or `keyLevels` that differ from the existing stream
    * are `invalid-options`. New partitions are `incompatible` on an edge.
    */
-  define(name: string, definition?: StreamSettings): Promise<EventStream>;
+  define(name: string, definition?: StreamSettings, options?: StreamDefineOptions): Promise<EventStream>;
   /**
    * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a
    * restart of its leader. Rejects with `not-found`.
@@ -51,15 +57,9 @@ export interface Streams {
    * restart, and is published immediately if its time has passed by then. Rejects with `unavailable` on a node without
    * a data directory, and with `disk-full` when there is no free space.
    */
-  publishAt(at: Date | number, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
+  publishAt(at: Time, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
   /** Deletes a stream with its records and its consumers, on its leader. Programs that still use it get `not-found`. */
   remove(name: string): Promise<void>;
-}
-
-/** Options of `publishAt`. */
-export interface LaterOptions {
-  /** String headers that are sent with the value. */
-  readonly headers?: Readonly<Record<string, string>>;
 }
 
 /**
@@ -89,30 +89,6 @@ export interface EventStream {
   info(): Promise<StreamInfo>;
 }
 
-/** Options of `append`. */
-export interface AppendOptions {
-  /** The topic of the record, which readers see and can select by. @defaultValue `/stream/` and the stream's name */
-  readonly topic?: string;
-  /**
-   * An id for deduplication. If the stream has stored this id before, it stores nothing and returns the original
-   * receipt.
-   */
-  readonly id?: string;
-  /**
-   * Rejects with `conflict` if the topic has a record after this sequence: two writers cannot overwrite each other
-   * unseen. 0: the topic must have no record.
-   */
-  readonly expect?: number;
-  /** String headers that are sent with the value. */
-  readonly headers?: Readonly<Record<string, string>>;
-  /**
-   * Events with the same key are consumed in order, and share a partition. In a stream with partitions it cannot be
-   * combined with `expect`.
-   * @defaultValue the topic
-   */
-  readonly key?: string;
-}
-
 /** The result of `append`. */
 export interface AppendReceipt {
   /** Grows by one with each record of the stream, from 1. */
@@ -126,27 +102,6 @@ export interface AppendReceipt {
    * directory.
    */
   readonly copies?: number;
-}
-
-/** Options of `read`. */
-export interface ReadOptions {
-  /** Where reading begins. @defaultValue 'start' */
-  readonly from?: StreamStart;
-  /**
-   * Instead of `from`: resumes after this event. Its sequence may belong to another record by now, after a backup was
-   * restored or the sides of a network partition were merged. A gap with the reason `merged` is then reported first.
-   */
-  readonly after?: Pick<StreamEvent, 'sequence' | 'timeMs'>;
-  /** Only this partition, from 0. A stream with partitions needs it for `after` and for a sequence in `from`. @defaultValue all */
-  readonly partition?: number;
-  /** Only events on these patterns. @defaultValue all */
-  readonly topics?: string | readonly string[];
-  /** Ends with the last record that is there when reading begins, instead of waiting for more. @defaultValue false */
-  readonly untilNow?: boolean;
-  /** Called where records are missing. Without it, each gap is a warning in the log. */
-  readonly onGap?: (gap: StreamGap) => void;
-  /** Ends the reading. */
-  readonly signal?: AbortSignal;
 }
 
 /** A recorded event. */
@@ -166,27 +121,6 @@ export interface StreamEvent<T = unknown> extends BusEvent<T> {
   readonly edge?: string;
 }
 
-/** Records that a reader will not get. */
-export interface StreamGap {
-  /**
-   * `from` is the first missing sequence, and `to` the first one after the gap. Both are equal if events were missed
-   * before they had a sequence.
-   */
-  readonly from: number;
-  readonly to: number;
-  /**
-   * `removed`: retention deleted the records. `damaged`: they are corrupt on disk. `not-recorded`: the leader was down,
-   * or too slow, while events were published. `merged`: the reader resumes from a position that it reached on the other
-   * side of a network partition, and these sequences have other records now.
-   */
-  readonly reason: 'removed' | 'damaged' | 'not-recorded' | 'merged';
-  /** In a stream with partitions: the partition in which the records are missing. */
-  readonly partition?: number;
-  /** For `not-recorded`: the time in which events may be missing. It can begin earlier than the real gap. */
-  readonly sinceMs?: number;
-  readonly untilMs?: number;
-}
-
 /**
  * The events of a `read`, with backpressure from the reader. Each `for await` and each subscription starts a new read
  * at `from`. Ends with `unavailable` when the stream's leader is down.
@@ -197,34 +131,29 @@ export interface StreamReading extends AsyncIterable<StreamEvent> {
 
 /**
  * A named consumer. All programs that use the name share its work; events with the same key go to one of them at a
- * time, in order.
+ * time, in order. `await using` stops the handlers and ends the loops of this object, and keeps the stored consumer.
  */
-export interface StreamConsumer extends AsyncIterable<Delivery> {
+export interface StreamConsumer extends AsyncIterable<Delivery>, AsyncDisposable {
   readonly name: string;
   /**
    * Calls `handle` for each event. The event is acknowledged when the handler returns or its promise resolves. If it
-   * fails, the event is redelivered with backoff. Returns a function that stops consuming, and resolves when the
-   * running handlers are done.
+   * fails, the event is redelivered with backoff.
    */
-  handle(handle: (event: HandledEvent) => unknown, options?: HandleOptions): () => Promise<void>;
+  handle(handle: (event: HandledEvent) => unknown, options?: HandleOptions): RunningHandler;
   /** Acknowledges everything up to this sequence, this one included. */
   acknowledge(upTo: number): Promise<void>;
   info(): Promise<ConsumerInfo>;
   /** Sets the position; what is in flight is forgotten. */
-  reset(from: NonNullable<ReadOptions['from']>): Promise<void>;
+  reset(from: StreamStart): Promise<void>;
   /** Deletes the consumer and its position. */
   remove(): Promise<void>;
 }
 
-/** Options of `handle`. */
-export interface HandleOptions {
-  /** Events that this program works on at the same time. @defaultValue 64 */
-  readonly concurrencyMax?: number;
-  /**
-   * Called once if the handler gets no more events: the stream or the consumer was removed (`not-found`), or a
-   * record cannot be decoded (`invalid-value`). After a transient error, the consumer resumes automatically.
-   */
-  readonly onError?: (error: ClusterError) => unknown;
+/** A handler of a consumer. `await using` stops it at the end of the block, and so does calling it. */
+export interface RunningHandler extends AsyncDisposable {
+  (): Promise<void>;
+  /** Takes no more events, and resolves when the running handlers are done and their events are settled. Idempotent. */
+  stop(): Promise<void>;
 }
 
 /** An event as the handler of a consumer gets it. */
@@ -330,14 +259,4 @@ export interface ConsumerInfo {
   readonly members: number;
   /** Set while an event waits because no program of the consumer has at least this version of its typed event. */
   readonly awaitedVersion?: string;
-}
-
-/** Options of `streams.open`. */
-export interface StreamOpenOptions {
-  /** How long to wait until some node defines the stream. A shutdown of this node ends the wait with `stopped`. @defaultValue no wait */
-  readonly wait?: Duration;
-  /** `wait` in milliseconds. */
-  readonly waitMs?: number;
-  /** Ends the wait with `cancelled`. */
-  readonly signal?: AbortSignal;
 }

@@ -1,39 +1,94 @@
+import { unlessAborted } from '../../base/abort-listener.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { headersBytesMax, headersMax } from '../../base/limits.ts';
-import { checkInteger, checkObject, checkOptionNames, optionError } from '../../base/option-checks.ts';
 import { isWellFormed, utf8Length } from '../../base/text.ts';
 import { findTopicError } from '../../base/topic.ts';
+import { isRecord } from '../../config/field-errors.ts';
+import type { Given, Resolved } from '../../config/field.ts';
+import { code, count } from '../../config/kinds.ts';
+import { methodOptions, signal } from '../../config/method-options.ts';
 import { recordNameBytesMax } from './machine/record-head.ts';
-import type { AppendOptions } from './api.ts';
 
-const optionNames: ReadonlySet<string> = new Set<keyof AppendOptions>(['topic', 'id', 'expect', 'headers', 'key']);
+// These limits reject options with which a record could be stored but not read back.
+const recordName = code<string>(`a string of at most ${recordNameBytesMax} bytes`, (value) =>
+  isStorable(value, recordNameBytesMax),
+);
 
-/**
- * Rejects options with which a record could be stored but not read back. Throws `invalid-options` or `invalid-topic`.
- */
-export function checkAppendOptions(options: AppendOptions): void {
-  checkOptionNames(options, optionNames, 'append');
-  const { topic, id, key, expect, headers } = options;
-  if (topic !== undefined) checkTopic(topic);
-  if (id !== undefined) checkText('id', id, recordNameBytesMax);
-  if (key !== undefined) checkText('key', key, recordNameBytesMax);
-  if (expect !== undefined) checkInteger('expect', expect, 0, Number.MAX_SAFE_INTEGER);
-  if (headers === undefined) return;
-  checkObject('headers', 'give an object of strings', headers);
-  const entries = Object.entries(headers);
-  if (entries.length > headersMax) throw optionError('headers', `give at most ${headersMax}`, entries.length);
-  for (const text of entries.flat()) checkText('headers', text, headersBytesMax);
+const publishAtShape = {
+  /** String headers that are sent with the value. */
+  headers: code<Readonly<Record<string, string>>>(
+    `an object of at most ${headersMax} strings, each of at most ${headersBytesMax} bytes`,
+    areHeaders,
+  ),
+  /** Ends the wait with `cancelled`. Unless it was aborted before the call, the value may still be stored. */
+  signal: signal(),
+};
+
+/** The options of `streams.publishAt`. */
+export const publishAtOptions = methodOptions(publishAtShape);
+
+/** Options of `publishAt`. */
+export interface LaterOptions extends Given<typeof publishAtOptions> {}
+
+const appendOptions = methodOptions({
+  /** The topic of the record, which readers see and can select by. @defaultValue `/stream/` and the stream's name */
+  topic: code<string>('a string, such as /orders/new', (value) => typeof value === 'string'),
+  /**
+   * An id for deduplication. If the stream has stored this id before, it stores nothing and returns the original
+   * receipt.
+   */
+  id: recordName,
+  /**
+   * Rejects with `conflict` if the topic has a record after this sequence: two writers cannot overwrite each other
+   * unseen. 0: the topic must have no record.
+   */
+  expect: count({ min: 0 }),
+  /**
+   * Events with the same key are consumed in order, and share a partition. In a stream with partitions it cannot be
+   * combined with `expect`.
+   * @defaultValue the topic
+   */
+  key: recordName,
+  ...publishAtShape,
+});
+
+/** Options of `append`. */
+export interface AppendOptions extends Given<typeof appendOptions> {}
+
+/** The checked options of `append`. */
+export type CheckedAppendOptions = Resolved<typeof appendOptions>;
+
+/** Throws `invalid-options` or `invalid-topic`. */
+export function checkAppendOptions(options: AppendOptions | undefined): CheckedAppendOptions {
+  const checked = appendOptions.read('append', options);
+  const { topic } = checked;
+  const why = topic === undefined ? undefined : findTopicError(topic);
+  if (why === undefined) return checked;
+  throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic?.slice(0, 120))}: ${why}`);
 }
 
-function checkTopic(topic: unknown): void {
-  if (typeof topic !== 'string') throw optionError('topic', 'give a string, such as /orders/new', topic);
-  const why = findTopicError(topic);
-  if (why !== undefined) {
-    throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${why}`);
-  }
+/** Throws `invalid-options` for the journal of a job, which only the jobs feature writes. */
+export function checkWritable(stream: string): void {
+  if (!stream.startsWith('scalebus-job.')) return;
+  throw new ClusterError('invalid-options', `only its job writes to stream ${stream}: start a run instead`);
 }
 
-function checkText(option: string, text: unknown, bytesMax: number): void {
-  if (typeof text === 'string' && utf8Length(text) <= bytesMax && isWellFormed(text)) return;
-  throw optionError(option, `give a string of at most ${bytesMax} bytes`, text);
+/** Begins a write unless the signal is aborted, and stops waiting for it when it is. */
+export function writeUnlessAborted<T>(abort: AbortSignal | undefined, write: () => Promise<T>): Promise<T> {
+  if (abort === undefined) return write();
+  if (!abort.aborted) return unlessAborted(write(), abort);
+  const context = { cause: abort.reason, ran: false };
+  return Promise.reject(new ClusterError('cancelled', 'the signal was aborted, so nothing was stored', context));
+}
+
+function areHeaders(headers: unknown): boolean {
+  if (!isRecord(headers) || Symbol.iterator in headers) return false;
+  const names = Object.keys(headers);
+  const isValid = (name: string): boolean =>
+    isStorable(name, headersBytesMax) && isStorable(Reflect.get(headers, name), headersBytesMax);
+  return names.length <= headersMax && names.every(isValid);
+}
+
+function isStorable(text: unknown, bytesMax: number): boolean {
+  return typeof text === 'string' && utf8Length(text) <= bytesMax && isWellFormed(text);
 }

@@ -1,4 +1,3 @@
-import { ClusterError } from '../../base/errors.ts';
 import { withoutMeta } from '../../cluster/rpc/context-meta.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import type { EventStream, Streams } from './api.ts';
@@ -24,13 +23,7 @@ export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
     };
     return {
       ...streams,
-      define: async (name, definition, ...more: readonly unknown[]) => {
-        if (more[0] !== undefined) {
-          const text = 'streams.define takes no third argument: to lower a setting, call streams.update';
-          throw new ClusterError('invalid-options', text);
-        }
-        return toView(await (await host.use(streamsFeature)).defineAtStart(name, definition));
-      },
+      define: async (...input) => toView(await (await host.use(streamsFeature)).defineAtStart(...input)),
       update: async (...input) => toView(await streams.update(...input)),
       open: async (...input) => toView(await streams.open(...input)),
       publishAt: (at, topic, value, options = {}) => streams.publishAt(at, topic, value, setMeta(options)),

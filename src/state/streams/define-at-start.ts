@@ -6,26 +6,41 @@ import type { FeatureHost } from '../../host/feature.ts';
 import { findStoringMembers } from '../../host/member-traits.ts';
 import { countNamedNodes } from '../../host/named-nodes.ts';
 import { registry } from '../registry/feature.ts';
-import type { EventStream, StreamSettings } from './api.ts';
+import type { EventStream, Streams, StreamSettings } from './api.ts';
 import { strictStreamsPath } from './api/strict-replicas.ts';
+import { writeUnlessAborted } from './append-options.ts';
 import { checkStreamName, readDefinition } from './definition.ts';
 import type { NodeStreams } from './node-streams.ts';
+import { defineOptions } from './options.ts';
 
 /** How much later than this node the voters may start. */
 const voterWaitMinutes = 5;
 
+/** Returns `Streams.define` for programs. */
+export function createDefineAtStart(host: FeatureHost, streams: NodeStreams): Streams['define'] {
+  return async (name, settings = {}, options) => {
+    checkStreamName('the name of a stream', name);
+    readDefinition(settings);
+    const { signal } = defineOptions.read('streams.define', options);
+    return writeUnlessAborted(signal, () => defineAtStart(host, streams, { name, settings, signal }));
+  };
+}
+
+interface DefineRequest {
+  readonly name: string;
+  readonly settings: StreamSettings;
+  readonly signal: AbortSignal | undefined;
+}
+
 /**
- * Defines a stream for a program. Machines start in any order, so the definition is repeated until this node has
+ * Machines start in any order, so the definition is repeated until this node has
  * reached the registry and a data directory, and a little longer, while the stream gets its leader.
  */
-export async function defineAtStart(
+async function defineAtStart(
   host: FeatureHost,
   streams: NodeStreams,
-  name: string,
-  settings: StreamSettings = {},
+  { name, settings, signal }: DefineRequest,
 ): Promise<EventStream> {
-  checkStreamName('the name of a stream', name);
-  readDefinition(settings);
   const { clock, logger } = host.environment;
   const deadlineMs = clock.now() + voterWaitMinutes * 60_000;
   let warnAtMs = clock.now() + startGraceMs;
@@ -40,6 +55,7 @@ export async function defineAtStart(
   const plan = { budget: 'streams', pause: 250, isIdempotent: true, untilMs: () => untilMs, classify };
   try {
     return await retry(clock, plan, () => {
+      if (signal?.aborted === true) throw new ClusterError('cancelled', `the definition of stream ${name} was cancelled`);
       obstacle = findObstacle(host, streams);
       if (obstacle !== undefined && clock.now() >= warnAtMs) {
         warnAtMs = Infinity;

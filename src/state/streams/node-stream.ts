@@ -15,18 +15,19 @@ import type {
 } from './api.ts';
 import { messagingAttributes } from '../../io/metrics/tracing.ts';
 import { AppendQueue } from './append-queue.ts';
-import { checkAppendOptions } from './append-options.ts';
+import { checkAppendOptions, type CheckedAppendOptions, checkWritable, writeUnlessAborted } from './append-options.ts';
 import { toSettings } from './consumers/consumer-options.ts';
 import { createVersionFilter } from './consumers/member-version.ts';
 import { checkStreamName } from './definition.ts';
-import { checkAfter, findMergeGap } from './reading/check-last-event.ts';
+import { findMergeGap } from './reading/check-last-event.ts';
 import { EventReader } from './reading/event-reader.ts';
 import type { NodeStreamParts } from './stream-context.ts';
 import { NodeConsumer } from './consumers/node-consumer.ts';
 import { PastReadings } from './reading/past-readings.ts';
+import { readOptions } from './reading/read-options.ts';
 import { Reading } from './reading/reading.ts';
 import { ResumingSource } from './reading/resuming-source.ts';
-import { toPatterns, toStartPoint } from './reading/start-point.ts';
+import { toStartPoint } from './reading/start-point.ts';
 import type { ChunkSource, NewRecord, ReadRequest } from './stream-host.ts';
 
 /**
@@ -48,17 +49,14 @@ export class NodeStream implements EventStream {
     this.#parts = parts;
   }
 
-  append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
+  append(value: unknown, options?: AppendOptions): Promise<AppendReceipt> {
     try {
-      // These streams are the journals of jobs, which only the jobs feature writes.
-      if (this.#queue === undefined && this.name.startsWith('scalebus-job.')) {
-        throw new ClusterError('invalid-options', `only its job writes to stream ${this.name}: start a run instead`);
-      }
-      this.#queue ??= new AppendQueue(this.name, this.#parts);
-      const record = this.#toRecord(value, options);
-      return this.#parts.bus?.tracing === undefined
-        ? this.#queue.append(record)
-        : this.#appendTraced(this.#queue, record);
+      if (this.#queue === undefined) checkWritable(this.name);
+      const queue = (this.#queue ??= new AppendQueue(this.name, this.#parts));
+      const checked = checkAppendOptions(options);
+      const record = this.#toRecord(value, checked);
+      const { signal } = checked;
+      return signal === undefined ? this.#append(queue, record) : this.#appendUnlessAborted(queue, record, signal);
     } catch (error) {
       return Promise.reject(ClusterError.from(error, 'invalid-value'));
     }
@@ -68,15 +66,17 @@ export class NodeStream implements EventStream {
     const { logger } = this.#parts;
     const warn = (gap: StreamGap): void =>
       logger.warn('a reader of a stream misses events', { stream: this.name, ...gap });
-    const { onGap = warn, signal, after, untilNow = false } = options;
-    checkAfter(options);
-    if (options.partition !== undefined) {
+    const { from, after, partition, topics, untilNow, onGap = warn, signal } = readOptions.read('read', options);
+    if (from !== undefined && after !== undefined) {
+      throw new ClusterError('invalid-options', 'give from or after, not both');
+    }
+    if (partition !== undefined) {
       throw new ClusterError('invalid-options', `partition: stream ${this.name} has no partitions`);
     }
     const request = {
       stream: this.name,
-      from: toStartPoint(after === undefined ? (options.from ?? 'start') : { sequence: after.sequence + 1 }),
-      patterns: toPatterns(options.topics),
+      from: from ?? toStartPoint(after === undefined ? 'start' : { sequence: after.sequence + 1 }),
+      patterns: topics,
       untilNow,
     };
     return new Reading({
@@ -96,7 +96,7 @@ export class NodeStream implements EventStream {
     const request = { stream: this.name, consumer: name, settings: toSettings(options), event };
     const convert = this.#parts.versionMismatches.findCheckedConversion(options);
     const checked = event && convert && refuseLaterVersionsFrom040(convert, createVersionFilter(event));
-    return new NodeConsumer(request, this.#parts, checked ?? convert);
+    return new NodeConsumer(request, this.#parts, { convert: checked ?? convert, signal: options.signal });
   }
 
   async info(): Promise<StreamInfo> {
@@ -127,6 +127,15 @@ export class NodeStream implements EventStream {
     return new ResumingSource({ clock, open, isReplicated });
   }
 
+  #append(queue: AppendQueue, record: NewRecord): Promise<AppendReceipt> {
+    return this.#parts.bus?.tracing === undefined ? queue.append(record) : this.#appendTraced(queue, record);
+  }
+
+  /** A method of its own, so that an append without a signal creates no closure. */
+  #appendUnlessAborted(queue: AppendQueue, record: NewRecord, signal: AbortSignal): Promise<AppendReceipt> {
+    return writeUnlessAborted(signal, () => this.#append(queue, record));
+  }
+
   #appendTraced(queue: AppendQueue, record: NewRecord): Promise<AppendReceipt> {
     const { topic, head } = record;
     const attributes = messagingAttributes('send', 'append', this.name);
@@ -141,9 +150,8 @@ export class NodeStream implements EventStream {
     return span.run(() => queue.append({ ...record, head: { ...head, headers: span.headers } }));
   }
 
-  #toRecord(value: unknown, options: AppendOptions): NewRecord {
+  #toRecord(value: unknown, options: CheckedAppendOptions): NewRecord {
     const { topic = `/stream/${this.name}`, id, expect, headers, key } = options;
-    checkAppendOptions(options);
     const { self, edge, codec } = this.#parts;
     // Copy the headers, because the program may reuse the object while the record is queued.
     const head = { source: self, id, key, edge, headers: { ...headers }, missed: undefined };

@@ -8,13 +8,14 @@
  * A stream that records topics also has a _sink entry_ in the registry, which makes the
  * acknowledgement of a device report wait until the stream has stored it.
  */
-import { findGivenMs } from '../../config/given-time.ts';
+import { time } from '../../config/kinds.ts';
+import { readArgument } from '../../config/method-options.ts';
+import type { Time } from '../../config/units.ts';
 import { onAbort } from '../../base/abort-listener.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import { type FailureClass, isFailover } from '../../base/failures.ts';
-import { waitMaxMs } from '../../base/limits.ts';
-import { checkNumber, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { partitionName } from '../../base/partition.ts';
@@ -35,7 +36,7 @@ import type {
 import { ExclusiveTurns } from './consumers/exclusive-turns.ts';
 import { isDiskError } from './replication/disk-monitor.ts';
 import type { Sinks } from '../sinks/api.ts';
-import { checkAppendOptions } from './append-options.ts';
+import { checkAppendOptions, publishAtOptions, writeUnlessAborted } from './append-options.ts';
 import { AppendQueue, type StoreBatch } from './append-queue.ts';
 import { createBacklogStreams } from './backlog-streams.ts';
 import { checkSameDefinition, checkStreamName, readDefinition, formatValue } from './definition.ts';
@@ -55,6 +56,7 @@ import { listDifferingFields, raiseDefinition } from './raise-definition.ts';
 import { mergeSources } from './reading/merge-sources.ts';
 import { ReadingCapacity } from './reading/reading-capacity.ts';
 import { NodeStream } from './node-stream.ts';
+import { openOptions } from './options.ts';
 import { PartitionedStream } from './partitions/partitioned-stream.ts';
 import { chooseFirstLeader, PartitionedStreams } from './partitions/partitioned-streams.ts';
 import type { LocalStreamsParts, NodeStreamParts } from './stream-context.ts';
@@ -142,7 +144,7 @@ const creatorWaitMs = 15_000;
 /** How long a call waits for the registry to say whether all replicas of a leaderless stream are declared lost. */
 const registryWaitMs = 250;
 const pollIntervalMs = 100;
-const openOptionNames = new Set(['wait', 'waitMs', 'signal']);
+const timeField = time();
 
 /**
  * Implements the `Streams` API on any node. It looks up the leader of a stream in the `StreamDirectory`, and forwards
@@ -441,11 +443,9 @@ export class NodeStreams implements Streams {
 
   /** Waits until the stream is defined or the wait expires. Returns the configured wait, in milliseconds. */
   async #waitUntilDefined(name: string, options: StreamOpenOptions): Promise<number> {
-    checkOptionNames(options, openOptionNames, 'streams.open');
-    const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
-    checkNumber('waitMs', waitMs, 0, waitMaxMs);
+    const { waitMs, signal: abort } = openOptions.read('streams.open', options);
     const { clock, directory, stopping } = this.#parts;
-    const signals = [options.signal, stopping].filter((signal) => signal !== undefined);
+    const signals = [abort, stopping].filter((signal) => signal !== undefined);
     const isDefined = (): boolean => this.#isKnown(name) && !this.partitions.isBeingRemoved(name);
     const findAborted = (): AbortSignal | undefined => signals.find(({ aborted }) => aborted);
     await waitUntil(
@@ -469,15 +469,10 @@ export class NodeStreams implements Streams {
     return Promise.all(names.map((name) => this.#findPartitioned(name)?.sumInfo() ?? this.#infoOf(name)));
   }
 
-  async publishAt(
-    at: Date | number,
-    topic: string,
-    value: unknown,
-    { headers = {} }: LaterOptions = {},
-  ): Promise<void> {
-    const atMs = Number(at);
-    if (!Number.isFinite(atMs)) throw optionError('at', 'give a Date or milliseconds since 1970', at);
-    checkAppendOptions({ topic, headers });
+  async publishAt(at: Time, topic: string, value: unknown, options?: LaterOptions): Promise<void> {
+    const atMs = readArgument('at', timeField, at);
+    const { headers = {}, signal } = publishAtOptions.read('streams.publishAt', options);
+    checkAppendOptions({ topic });
     const { local, scheduler, directory } = this.#parts;
     if (local === undefined) {
       throw new ClusterError(
@@ -488,7 +483,7 @@ export class NodeStreams implements Streams {
     // The first node of a rolling upgrade has no second node for a replica.
     const others = directory.dataNodes();
     const replicated = others.length > 0 && others.every(lacksSinksIn040) ? undefined : scheduler;
-    await (replicated ?? local.scheduler).schedule({ topic, value, headers }, atMs);
+    await writeUnlessAborted(signal, () => (replicated ?? local.scheduler).schedule({ topic, value, headers }, atMs));
   }
 
   async remove(name: string): Promise<void> {

@@ -1,20 +1,26 @@
+import type { ClusterError } from '../../base/errors.ts';
+import { waitMaxMs } from '../../base/limits.ts';
 import { partitionsMax } from '../../base/partition.ts';
 import { measurePattern } from '../../base/topic.ts';
 import type { Given } from '../../config/field.ts';
 import {
   boolean,
+  callback,
   choice,
-  code,
   converted,
   count,
   duration,
+  either,
   fields,
   having,
   list,
   size,
   text,
+  time,
 } from '../../config/kinds.ts';
+import { methodOptions, signal } from '../../config/method-options.ts';
 import { retry } from '../../config/retry-field.ts';
+import { toStartPoint } from './reading/start-point.ts';
 
 /** The syntax of the names of streams and consumers. */
 export const streamName = { pattern: /^\w[\w.-]{0,99}$/, expected: '1 to 100 letters, digits, ".", "_" or "-"' };
@@ -107,24 +113,70 @@ export const streamFields = fields({
 export interface StreamSettings extends Given<typeof streamFields> {}
 
 /** Where reading begins. */
-export type StreamStart =
-  | 'start'
-  | 'new'
-  | {
-      /** Begins with the record at this position. */
-      readonly sequence: number;
-    }
-  | {
-      /** Begins with the first record at or after this time. */
-      readonly time: Date | number;
-    };
+export const startField = converted(
+  either(
+    [
+      fields({
+        /** Begins with the record at this position. */
+        sequence: count({ min: 0 }),
+        /** Begins with the first record at or after this time. */
+        time: time(),
+      }),
+      choice(['start', 'new']),
+    ],
+    { expected: "'start', 'new', { sequence } or { time }" },
+  ),
+  toStartPoint,
+);
+
+/** Where reading begins: `'start'`, `'new'`, `{ sequence }` or `{ time }`. */
+export type StreamStart = Given<typeof startField>;
+
+/** The topics that a reader or consumer selects. */
+export const topicsField = list(pattern, { single: true });
+
+/** The options of `streams.define`. */
+export const defineOptions = methodOptions({
+  /** Ends the wait with `cancelled`. The stream may still be created. */
+  signal: signal(),
+});
+
+/** Options of `streams.define`. */
+export interface StreamDefineOptions extends Given<typeof defineOptions> {}
+
+/** The options of `streams.open`. */
+export const openOptions = methodOptions({
+  /** How long to wait until some node defines the stream. A shutdown of this node ends the wait with `stopped`. */
+  waitMs: duration({ defaultValue: 0, min: 0, max: waitMaxMs, hasFractions: true }),
+  /** Ends the wait with `cancelled`. */
+  signal: signal(),
+});
+
+/** Options of `streams.open`. */
+export interface StreamOpenOptions extends Given<typeof openOptions> {}
+
+/** The options of `consumer.handle`. */
+export const handleOptions = methodOptions({
+  /** Maximum number of events that this handler works on at the same time. */
+  concurrency: count({ defaultValue: 64, max: 100_000, aliases: ['concurrencyMax'] }),
+  /**
+   * Called once if the handler gets no more events: the stream or the consumer was removed (`not-found`), or a
+   * record cannot be decoded (`invalid-value`). After a transient error, the consumer resumes automatically.
+   */
+  onError: callback<(error: ClusterError) => unknown>(),
+  /** Stops the handler, like `stop`. */
+  signal: signal(),
+});
+
+/** Options of `handle`. */
+export interface HandleOptions extends Given<typeof handleOptions> {}
 
 /** The options of a consumer. */
-export const consumerFields = fields({
+export const consumerFields = methodOptions({
   /** Where a new consumer begins. @defaultValue 'start' */
-  from: code<StreamStart>("'start', 'new', { sequence } or { time }", (value) => value !== null),
+  from: startField,
   /** Only events on these patterns. @defaultValue all */
-  topics: list(pattern, { single: true }),
+  topics: topicsField,
   /** An event that is not acknowledged within this time is delivered again. */
   ackWaitMs: duration({ defaultValue: '30s', min: 100, max: '1d' }),
   /** How many times an event is delivered before it goes to the dead-letter stream, and the delays between attempts. */
@@ -133,6 +185,8 @@ export const consumerFields = fields({
   deadLetter: text(streamName),
   /** Maximum number of events being handled at the same time, across all programs that share the consumer. */
   inFlightMax: count({ defaultValue: 1000, max: 100_000 }),
+  /** Stops the handlers and ends the loops of this consumer object. It is not stored. */
+  signal: signal(),
 });
 
 /**

@@ -27,7 +27,8 @@ import { type StreamsExtension, streamsExtension } from './api/extension.ts';
 import { ReplicatedScheduler, schedulerRole } from './replicated-scheduler.ts';
 import { areReplicasLost, findListedNode } from './replication/strict-entry.ts';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
-import { defineAtStart } from './define-at-start.ts';
+import type { Streams } from './api.ts';
+import { createDefineAtStart } from './define-at-start.ts';
 import { measureFiles } from './explain-unavailable.ts';
 import { ForeignSinks } from './foreign-sinks.ts';
 import { findDefaultReplicationFactor } from './replication-settings.ts';
@@ -53,7 +54,7 @@ export interface RunningStreams {
   readonly streams: NodeStreams;
   readonly directory: Pick<StreamDirectory, 'names' | 'find' | 'dataNodes'>;
   /** `Streams.define` for a program, which waits for nodes that start later. */
-  defineAtStart: NodeStreams['define'];
+  defineAtStart: Streams['define'];
   stop(): Promise<void>;
 }
 
@@ -128,7 +129,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
       await streams.stop().finally(() => lastKnownLeaders?.stop());
     }
   };
-  return { streams, directory, defineAtStart: (...input) => defineAtStart(host, streams, ...input), stop };
+  return { streams, directory, defineAtStart: createDefineAtStart(host, streams), stop };
 }
 
 function serveStreams(host: FeatureHost, streams: NodeStreams, local: LocalStreams): void {

@@ -15,7 +15,7 @@ import type {
 } from './api.ts';
 
 /** A request to append a value to a stream. */
-export interface AppendRequest extends AppendOptions {
+export interface AppendRequest extends Omit<AppendOptions, 'signal'> {
   readonly stream: string;
   readonly value: unknown;
 }
@@ -97,7 +97,8 @@ export function streamAccessHandlers(
       return hooks.findDeclared(name);
     },
     append: async ({ stream: name, value, ...options }) => (await streams.open(name)).append(value, options),
-    read: ({ stream: name, ...query }, { signal }) => readItems(streams, name, { ...query, signal }),
+    read: ({ stream: name, from, partition, topics, untilNow }, { signal }) =>
+      readItems(streams, name, { from, partition, topics, untilNow, signal }),
     reset: async ({ stream: name, consumer, from }) => (await streams.open(name)).consumer(consumer).reset(from),
   };
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { defineJob, type Jobs } from '../../../src/index.ts';
+import { sleep } from '../../../src/base/time/waiting.ts';
+import { checkStart } from '../../../src/features/jobs/api/check-start.ts';
+import { defineJob, type Jobs, RetryLaterError } from '../../../src/index.ts';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 
@@ -81,6 +83,50 @@ describe('defineJob', () => {
     // @ts-expect-error -- the result is a number
     const result: string | undefined = (await sim.settle(jobs.wait(resize, 'x'))).result;
     assert.equal(result, 1);
+  });
+
+  it('returns a worker that await using stops, after its running handlers', async () => {
+    const use = async (): Promise<void> => {
+      await using _worker = await jobs.define(resize, {}, () => sleep(sim.simulator, 1000).then(() => 1));
+      await jobs.start(resize, { id: 'x', input: { url: '' } });
+      await sleep(sim.simulator, 500);
+    };
+    await sim.settle(use());
+    assert.equal((await sim.settle(jobs.status(resize, 'x')))?.result, 1);
+    await sim.settle(jobs.start(resize, { id: 'y', input: { url: '' } }));
+    await sim.pass(5000);
+    assert.equal((await sim.settle(jobs.status(resize, 'y')))?.attempt, 0);
+  });
+
+  it('stops a worker by its signal', async () => {
+    const abort = new AbortController();
+    await jobs.define(resize, { signal: abort.signal }, () => 1);
+    await sim.pass(100);
+    abort.abort();
+    await sim.settle(jobs.start(resize, { id: 'x', input: { url: '' } }));
+    await sim.pass(5000);
+    assert.equal((await sim.settle(jobs.status(resize, 'x')))?.attempt, 0);
+    await assert.rejects(jobs.define(resize, { signal: abort.signal }, () => 1), { code: 'cancelled' });
+  });
+
+  it('takes the durations and times of Temporal', async () => {
+    const nowMs = sim.node('a').parts.clock.wallMs();
+    const delay = Temporal.Duration.from({ hours: 1 });
+    const at = Temporal.Instant.fromEpochMilliseconds(Math.floor(nowMs)).add(delay);
+    for (const time of [{ delay }, { at }, { at: at.toZonedDateTimeISO('Asia/Tokyo') }]) {
+      const id = await sim.settle(jobs.add('later', time));
+      const { dueAtMs = 0 } = (await sim.settle(jobs.status('later', id))) ?? {};
+      assert.equal(Math.round((dueAtMs - nowMs) / 60_000), 60);
+    }
+    assert.deepEqual(new RetryLaterError('busy', { at }).jobRetry, { atMs: at.epochMilliseconds });
+  });
+
+  it('checks a run for a later start', async () => {
+    const input = { day: '2030-01-01' };
+    const run = await checkStart(invoice, { id: 'x', input: { ...input, secret: 1 }, delay: '1s' }, 5000);
+    assert.deepEqual(run, { id: 'x', input, at: 6000 });
+    await assert.rejects(checkStart(invoice, { id: 'x', input: {} }, 0), { code: 'invalid-value' });
+    assert.deepEqual(await checkStart('plain', { id: 'x', input: null }, 0), { id: 'x', input: null });
   });
 
   it('checks its arguments', () => {

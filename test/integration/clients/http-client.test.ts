@@ -51,7 +51,7 @@ describe('scalebus/client', function suite() {
     assert.equal(await client.startJob(hook, { id, input: 2, reuseId: true }), true);
   });
 
-  it('stores a bigint in a result as a string, as a node does', async () => {
+  it('gets and stores a bigint in a result as a string, while a node keeps it', async () => {
     const result = { id: 10n };
     await node.jobs.define('on-node', {}, () => result);
     const ids = [await client.addJob('on-node', {}), await client.addJob('in-client', {})] as const;
@@ -59,8 +59,9 @@ describe('scalebus/client', function suite() {
     const runs = [await node.jobs.wait('on-node', ids[0]), await node.jobs.wait('in-client', ids[1])];
     assert.deepEqual(
       runs.map((run) => run.result),
-      [{ id: '10' }, { id: '10' }],
+      [result, { id: '10' }],
     );
+    assert.deepEqual((await client.jobInfo('on-node', ids[0])).result, { id: '10' });
   });
 
   it('completes a run whose result is far too large for a request @slow', async () => {

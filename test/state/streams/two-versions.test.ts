@@ -53,7 +53,7 @@ describe('two versions of a program', () => {
     const { streams } = cluster.node('old');
     const words = ['orders', { retention: { age: '30d' } }, { exact: true }];
     const defining: Promise<unknown> = Reflect.apply(streams.define.bind(streams), undefined, words);
-    await assert.rejects(cluster.settle(defining), { code: 'invalid-options', message: /streams\.update/ });
+    await assert.rejects(cluster.settle(defining), { code: 'invalid-options', message: /exact/ });
     assert.equal((await cluster.settle(orders.info())).definition.retention?.ageMs, 7 * dayMs);
   });
 

@@ -40,7 +40,7 @@ export async function forwardEdgeReports(
   await defineHubStream(streams, history, [{ edge: '*', stream: `history.${history}.inbox`, topics }]);
   const consumer = (await streams.open(hubStreamName(history))).consumer('database', { retry });
   // `builtIn` marks the handler as part of scalebus itself. `outsideCalls` detaches it from any RPC call in progress.
-  const options = { concurrencyMax: 1000, [builtIn]: true };
+  const options = { concurrency: 1000, [builtIn]: true };
   return outsideCalls(async () =>
     consumer.handle(({ topic, value, timeMs }) => send({ topic, value, timeMs }), options),
   );

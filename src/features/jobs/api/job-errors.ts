@@ -2,17 +2,20 @@
  * The errors with which the handler of a job overrides the job's retry policy. They are recognized by a field and not
  * by their class, because a program may load this package twice.
  */
-import { type ErrorContext, readField } from '../../../base/errors.ts';
-import { checkOptionNames, optionError } from '../../../base/option-checks.ts';
-import { findGivenMs } from '../../../config/given-time.ts';
-import type { JobTime } from '../options.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
+import type { Given } from '../../../config/field.ts';
+import { data } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
+import { timeFields } from '../options.ts';
 
 /** When a run is tried again: after a delay, or at a time in milliseconds since 1970. */
 export type RetryTime = { readonly delayMs: number } | { readonly atMs: number };
 
-/** The same bounds as those of `start`: ten years, and the latest time that a `Date` can represent. */
-const [delayMsMax, timeMsMax] = [3650 * 86_400_000, 8.64e15];
-const optionNames = new Set(['delay', 'delayMs', 'at', 'cause']);
+const retryLaterOptions = methodOptions({
+  ...timeFields.shape,
+  /** The error that has made the run wait. */
+  cause: data(),
+});
 
 /** Thrown by the handler of a job, it fails the run even if attempts are left. */
 export class UnrecoverableError extends Error {
@@ -33,10 +36,10 @@ export class RetryLaterError extends Error {
   /** @internal */
   readonly jobRetry: RetryTime;
 
-  constructor(message: string, options: JobTime & Pick<ErrorContext, 'cause'>) {
-    checkOptionNames(options, optionNames, 'RetryLaterError');
-    super(message, options.cause === undefined ? undefined : { cause: options.cause });
-    this.jobRetry = toRetryTime(options);
+  constructor(message: string, options: Given<typeof retryLaterOptions>) {
+    const { delayMs, at, cause } = retryLaterOptions.read('RetryLaterError', options);
+    super(message, cause === undefined ? undefined : { cause });
+    this.jobRetry = toRetryTime(delayMs, at);
   }
 }
 
@@ -49,16 +52,8 @@ export function findRequestedRetry(thrown: unknown): RetryTime | false | undefin
   return retry === false ? false : undefined;
 }
 
-function toRetryTime(time: JobTime): RetryTime {
-  const delayMs = findGivenMs('delay', time.delay, time.delayMs);
-  if ((delayMs === undefined) === (time.at === undefined)) {
-    throw optionError('delay', 'give either delay or at', delayMs);
-  }
-  if (delayMs !== undefined) {
-    if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= delayMsMax) return { delayMs };
-    throw optionError('delay', 'give a time from 0 to 3650d', delayMs);
-  }
-  const atMs = Number(time.at);
-  if (Math.abs(atMs) <= timeMsMax) return { atMs };
-  throw optionError('at', 'give a Date, or milliseconds since 1970', time.at);
+function toRetryTime(delayMs: number | undefined, atMs: number | undefined): RetryTime {
+  if (delayMs !== undefined && atMs === undefined) return { delayMs };
+  if (atMs !== undefined && delayMs === undefined) return { atMs };
+  throw new ClusterError('invalid-options', 'give RetryLaterError either delay or at');
 }

@@ -3,14 +3,15 @@ import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorToLine, toErrorRecord } from '../../../base/error-record.ts';
 import { every } from '../../../base/time/every.ts';
-import { checkInteger } from '../../../base/option-checks.ts';
 import type { MemberSession } from './member-session.ts';
 import type { Settlement } from '../stream-host.ts';
 import type { Duration } from '../../../config/units.ts';
-import { findGivenMs } from '../../../config/given-time.ts';
+import { duration } from '../../../config/kinds.ts';
+import { readArgument } from '../../../config/method-options.ts';
 
 /** Longest redelivery delay that a program may request: about 23 days, just below the limit of a timer. */
 const laterMsMax = 2_000_000_000;
+const delayField = duration({ min: 0, max: laterMsMax });
 
 /** The settlement of an event whose handler has thrown. */
 export function toFailure(sequence: number, attempt: number, thrown: unknown): Settlement {
@@ -91,8 +92,7 @@ export class ConsumedEvent implements Delivery {
 
   async later(delay?: Duration | number): Promise<void> {
     const { sequence, attempt } = this;
-    const delayMs = typeof delay === 'number' ? delay : findGivenMs('the delay', delay, undefined);
-    if (delayMs !== undefined) checkInteger('delayMs', delayMs, 0, laterMsMax);
+    const delayMs = delay === undefined ? undefined : readArgument('delay', delayField, delay);
     await this.#session.settle(
       delayMs === undefined ? { kind: 'later', sequence, attempt } : { kind: 'later', sequence, attempt, delayMs },
     );

@@ -22,8 +22,10 @@ interface SettlementBatch {
 }
 
 interface HandlerOptions {
-  readonly concurrencyMax: number;
+  readonly concurrency: number;
   readonly onError: HandleOptions['onError'];
+  /** Called when the handler has stopped or ended, and none of its calls is running. */
+  readonly onEnd: () => void;
   /**
    * True for the handler of a built-in feature. The feature stops it, so a stopping node neither drains it nor waits
    * for it.
@@ -75,6 +77,7 @@ let waiterCount = 0;
 export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #handle: (event: HandledEvent) => unknown;
   readonly #onError: HandleOptions['onError'];
+  readonly #onEnd: () => void;
   readonly #session: MemberSession;
   readonly #bus: NodeStreamParts['bus'];
   readonly #logger: Logger;
@@ -105,10 +108,11 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     request: ConsumerRequest,
     parts: NodeStreamParts,
     handle: (event: HandledEvent) => unknown,
-    { concurrencyMax, onError, isBuiltIn = false }: HandlerOptions,
+    { concurrency, onError, onEnd, isBuiltIn = false }: HandlerOptions,
   ) {
     this.#handle = isBuiltIn ? handle : withEventContext(handle, request, parts);
     this.#onError = onError;
+    this.#onEnd = onEnd;
     this.#heapBytesMax = shareOfHeap('consumerHandlers', parts.heapLimitBytes ?? 0);
     this.#bus = parts.bus;
     this.#logger = parts.logger;
@@ -118,7 +122,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     this.#runningConsumers = isBuiltIn ? undefined : parts.bus && consumersOf(parts.bus);
     this.#runningConsumers?.all.add(this);
     this.#session = new MemberSession(request, parts, this);
-    this.#session.request(concurrencyMax);
+    this.#session.request(concurrency);
   }
 
   /** The number of events that a stop must wait for. */
@@ -165,7 +169,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   ended(error: ClusterError): void {
     this.#logger.error('a consumer of a stream ended', { ...this.#labels, error });
     void this.#callOnError(error);
-    if (this.#unsettledCount === 0) this.#runningConsumers?.all.delete(this);
+    if (this.#unsettledCount === 0) this.#unregister();
   }
 
   drain(): void {
@@ -194,10 +198,15 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
       if (this.openCount === 0) resolve();
       else this.#onIdle = resolve;
     }).then(() => {
-      this.#runningConsumers?.all.delete(this);
+      this.#unregister();
       return this.#session.stop(this.#unsettledCount === 0);
     });
     return this.#stopped;
+  }
+
+  #unregister(): void {
+    this.#runningConsumers?.all.delete(this);
+    this.#onEnd();
   }
 
   async #callOnError(error: ClusterError): Promise<void> {

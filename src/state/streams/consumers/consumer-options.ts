@@ -12,7 +12,7 @@ import { read } from '../../../config/read.ts';
 import type { ConsumerRules, ConsumerState } from '../machine/consumer-machine.ts';
 import { consumerFields, type ConsumerOptions } from '../options.ts';
 import { formatValue } from '../definition.ts';
-import { type StartPoint, toStartPoint } from '../reading/start-point.ts';
+import type { StartPoint } from '../reading/start-point.ts';
 import type { Retry } from '../../../base/time/backoff.ts';
 
 /** Options of a consumer in the form that is sent and stored. */
@@ -48,14 +48,14 @@ export interface StoredSettings extends ConsumerSettings {
 
 /** Validates the options of a program without adding defaults. Throws `invalid-options` or `invalid-topic`. */
 export function toSettings(options: ConsumerOptions): ConsumerSettings {
-  const { from, topics, retry, ...otherOptions } = read(consumerFields, options, {
+  const { from, topics, retry, signal: _signal, ...otherOptions } = read(consumerFields, options, {
     ownerName: 'a consumer',
     withoutDefaults: true,
   });
   return {
     ...otherOptions,
     ...(options.retry && retryToRules(retry)),
-    ...(from === undefined ? undefined : { from: toStartPoint(from) }),
+    ...(from === undefined ? undefined : { from }),
     ...(topics === undefined ? undefined : { patterns: topics }),
   };
 }

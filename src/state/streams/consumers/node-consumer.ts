@@ -1,62 +1,81 @@
 import type { EventConversion } from '../../../cluster/bus/event-conversion.ts';
 import { builtIn } from '../../../cluster/bus/subscribe-options.ts';
+import { onAbort } from '../../../base/abort-listener.ts';
 import { closeOnUnsubscribe } from '../../../base/closable-items.ts';
 import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 import type { ClusterError } from '../../../base/errors.ts';
 import { thrownToFields } from '../../../base/handler-bugs.ts';
-import { checkFunction, checkInteger } from '../../../base/option-checks.ts';
-import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.ts';
+import type { Unlisten } from '../../../base/listeners.ts';
+import { checkFunction } from '../../../base/option-checks.ts';
+import { count } from '../../../config/kinds.ts';
+import { readArgument } from '../../../config/method-options.ts';
+import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, RunningHandler, StreamConsumer } from '../api.ts';
 import { ConsumedEvent } from './consumed-event.ts';
 import { ConsumerHandler } from './consumer-handler.ts';
 import { toRules } from './consumer-options.ts';
 import { MemberSession } from './member-session.ts';
 import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.ts';
 import type { NodeStreamParts } from '../stream-context.ts';
-import { toStartPoint } from '../reading/start-point.ts';
+import { handleOptions, startField, type StreamStart } from '../options.ts';
+import { toRunningHandler } from './running-handler.ts';
 import type { ConsumerRequest, Settlement, StreamHost } from '../stream-host.ts';
 
-/**
- * Implements the public `StreamConsumer` on any node, by forwarding to the leader of the stream. `convert` validates
- * and converts each event, if the stream was opened with a schema.
- */
+interface NodeConsumerOptions {
+  /** Validates and converts each event, if the consumer has a typed event. */
+  readonly convert: EventConversion | undefined;
+  /** Stops all handlers and loops. */
+  readonly signal: AbortSignal | undefined;
+}
+
+const sequenceField = count({ min: 0 });
+
+/** Implements the public `StreamConsumer` on any node, by forwarding to the leader of the stream. */
 export class NodeConsumer implements StreamConsumer {
   readonly name: string;
   readonly #request: ConsumerRequest;
   readonly #parts: NodeStreamParts;
-  readonly #convert: EventConversion | undefined;
+  readonly #options: NodeConsumerOptions;
+  /** The functions that stop the running handlers and loops of this object. */
+  readonly #stops = new Set<() => Promise<void>>();
 
-  constructor(request: ConsumerRequest, parts: NodeStreamParts, convert?: EventConversion) {
+  constructor(request: ConsumerRequest, parts: NodeStreamParts, options: NodeConsumerOptions) {
     this.name = request.consumer;
     this.#request = request;
     this.#parts = parts;
-    this.#convert = convert;
+    this.#options = options;
     // Makes RxJS close the iterator when a subscription to this consumer ends.
     closeOnUnsubscribe(this);
   }
 
-  handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
-    const { concurrencyMax = 64, onError } = options;
-    if (onError !== undefined) checkFunction('onError', onError);
+  handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): RunningHandler {
+    const { concurrency, onError, signal } = handleOptions.read('handle', options);
     checkFunction('the handler of a consumer', handle);
-    checkInteger('concurrencyMax', concurrencyMax, 1, 100_000);
     // Built-in features mark their handlers with this symbol.
     const isBuiltIn = builtIn in options;
-    const convert = this.#convert;
+    const { convert } = this.#options;
     const run = convert === undefined ? handle : (event: HandledEvent) => handle(Object.assign(event, convert(event)));
-    const handler = new ConsumerHandler(this.#request, this.#parts, run, { concurrencyMax, onError, isBuiltIn });
-    return () => handler.stop();
+    const settings = { concurrency, onError, isBuiltIn, onEnd: () => untrack() };
+    const handler = new ConsumerHandler(this.#request, this.#parts, run, settings);
+    const untrack: Unlisten = this.#track(() => handler.stop(), signal);
+    return toRunningHandler(() => handler.stop());
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Delivery, undefined> {
-    const convert = this.#convert;
-    const iterator = new DeliveryIterator(this.#request, this.#parts);
+    const { convert } = this.#options;
+    const iterator = new DeliveryIterator(this.#request, this.#parts, () => untrack());
+    // The stop of a loop cannot wait for its body, which may be the caller.
+    const untrack: Unlisten = this.#track(() => Promise.resolve(iterator.drain()));
     return convert === undefined
       ? iterator
       : { next: () => this.#nextValid(iterator, convert), return: () => iterator.return() };
   }
 
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(Array.from(this.#stops, (stop) => stop()));
+  }
+
   async acknowledge(upTo: number): Promise<void> {
-    checkInteger('upTo', upTo, 0, Number.MAX_SAFE_INTEGER);
+    readArgument('upTo', sequenceField, upTo);
     await this.#host().acknowledge(this.#request, upTo);
     // Loops on this node need not wait for the acknowledged events when the node stops.
     const { bus } = this.#parts;
@@ -68,8 +87,8 @@ export class NodeConsumer implements StreamConsumer {
     return this.#host().consumerInfo(this.#request);
   }
 
-  async reset(from: NonNullable<ReadOptions['from']>): Promise<void> {
-    await this.#host().resetConsumer(this.#request, toStartPoint(from));
+  async reset(from: StreamStart): Promise<void> {
+    await this.#host().resetConsumer(this.#request, readArgument('from', startField, from));
   }
 
   async remove(): Promise<void> {
@@ -102,6 +121,17 @@ export class NodeConsumer implements StreamConsumer {
     }
   }
 
+  /** Lets the disposal of this object, its signal and `signal` call `stop`, until the returned function is called. */
+  #track(stop: () => Promise<void>, signal?: AbortSignal): Unlisten {
+    this.#stops.add(stop);
+    const signals = [this.#options.signal, signal].filter((one) => one !== undefined);
+    const unlistens = signals.map((one) => onAbort(one, () => void stop()));
+    return () => {
+      this.#stops.delete(stop);
+      for (const unlisten of unlistens) unlisten();
+    };
+  }
+
   #host(): StreamHost {
     return this.#parts.hostOf(this.#request.stream);
   }
@@ -125,6 +155,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   readonly #session: MemberSession;
   /** The node's set of running consumers, which a stopping node drains. */
   readonly #runningConsumers: RunningConsumers | undefined;
+  readonly #onEnd: () => void;
   readonly #events: Delivery[] = [];
   #pendingNext:
     | {
@@ -149,12 +180,14 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
    */
   #hasAbandoned = false;
 
-  constructor(request: ConsumerRequest, parts: NodeStreamParts) {
+  /** `onEnd` is called when the loop has left the consumer. */
+  constructor(request: ConsumerRequest, parts: NodeStreamParts, onEnd: () => void) {
     const running = parts.bus && consumersOf(parts.bus);
     this.#request = request;
     this.#logger = parts.logger;
     this.#clock = parts.clock;
     this.#runningConsumers = running;
+    this.#onEnd = onEnd;
     running?.all.add(this);
     const settler = { settle: (settlement: Settlement) => this.#settle(settlement) };
     this.#session = new MemberSession(request, parts, {
@@ -164,6 +197,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
         // A loop does not call `return` when `next` rejects, so nothing else would clear the warning.
         this.#session.stop();
         running?.all.delete(this);
+        onEnd();
         this.#pendingNext?.reject(error);
         this.#pendingNext = undefined;
       },
@@ -251,6 +285,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     this.#runningConsumers?.onProgress?.();
     if (!this.#isClosed || (this.#isDraining && this.openCount > 0)) return;
     this.#runningConsumers?.all.delete(this);
+    this.#onEnd();
     this.#session.stop(!this.#hasAbandoned && this.openCount === 0);
   }
 

@@ -1,10 +1,13 @@
+import { builtIn } from '../../../cluster/bus/subscribe-options.ts';
 import { closeOnUnsubscribe } from '../../../base/closable-items.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { type ClusterError, readField } from '../../../base/errors.ts';
-import { checkFunction, checkInteger } from '../../../base/option-checks.ts';
+import { checkFunction } from '../../../base/option-checks.ts';
 import { createSerializer } from '../../../base/time/serializer.ts';
-import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.ts';
+import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, RunningHandler, StreamConsumer } from '../api.ts';
 import { ConsumedEvent } from '../consumers/consumed-event.ts';
+import { toRunningHandler } from '../consumers/running-handler.ts';
+import { handleOptions, type StreamStart } from '../options.ts';
 import { MergedIterator } from './merged-iterator.ts';
 import { checkNoSequence, sequenceError, sumConsumers } from './partition-sums.ts';
 
@@ -31,23 +34,22 @@ export class PartitionedConsumer implements StreamConsumer {
   }
 
   /**
-   * Divides `concurrencyMax` among the partitions. If there are more partitions than that, several share one
+   * Divides `concurrency` among the partitions. If there are more partitions than that, several share one
    * serializer, which runs their events one at a time.
    */
-  handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
-    const { concurrencyMax = 64, onError } = options;
-    if (onError !== undefined) checkFunction('onError', onError);
+  handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): RunningHandler {
+    const { concurrency, onError, signal } = handleOptions.read('handle', options);
     checkFunction('the handler of a consumer', handle);
-    checkInteger('concurrencyMax', concurrencyMax, 1, 100_000);
     const { partitions } = this.#parts;
     const serializers = Array.from(
-      { length: concurrencyMax < partitions.length ? concurrencyMax : 0 },
+      { length: concurrency < partitions.length ? concurrency : 0 },
       createSerializer,
     );
     let hasReportedError = false;
     const reportFirstError = (error: ClusterError): unknown =>
       hasReportedError ? undefined : ((hasReportedError = true), onError?.(error));
-    const stops = partitions.map((consumer, partition) => {
+    const shared = { onError: reportFirstError, signal, ...(builtIn in options && { [builtIn]: true }) };
+    const handlers = partitions.map((consumer, partition) => {
       // `undefined` if there are no serializers, because every partition has its own share of the concurrency.
       const serialize = serializers[partition % serializers.length];
       const run = (event: HandledEvent): unknown => {
@@ -60,13 +62,17 @@ export class PartitionedConsumer implements StreamConsumer {
           await handle(event);
         });
       };
-      // Adding the index spreads the remainder of the division, so that the shares add up to `concurrencyMax`.
-      const partitionConcurrency = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
-      return consumer.handle(run, { ...options, concurrencyMax: partitionConcurrency, onError: reportFirstError });
+      // Adding the index spreads the remainder of the division, so that the shares add up to `concurrency`.
+      const partitionConcurrency = Math.max(1, Math.floor((concurrency + partition) / partitions.length));
+      return consumer.handle(run, { ...shared, concurrency: partitionConcurrency });
     });
-    return async () => {
-      await Promise.all(stops.map((stop) => stop()));
-    };
+    return toRunningHandler(async () => {
+      await Promise.all(handlers.map((handler) => handler.stop()));
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#parts.partitions.map((consumer) => consumer[Symbol.asyncDispose]()));
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Delivery, undefined> {
@@ -90,7 +96,7 @@ export class PartitionedConsumer implements StreamConsumer {
     return sumConsumers(this.name, await Promise.all(this.#parts.partitions.map((consumer) => consumer.info())));
   }
 
-  async reset(from: NonNullable<ReadOptions['from']>): Promise<void> {
+  async reset(from: StreamStart): Promise<void> {
     checkNoSequence(this.#parts.stream, from);
     await this.#changeAll((consumer) => consumer.reset(from));
   }

@@ -1,6 +1,6 @@
 import { must } from '../../../base/assert.ts';
 import { ClusterError } from '../../../base/errors.ts';
-import { checkInteger } from '../../../base/option-checks.ts';
+import { optionError } from '../../../base/option-checks.ts';
 import { findKeyPartition, findTopicPartition, listPartitions, type Partition } from '../../../base/partition.ts';
 import { normalizeTopic } from '../../../base/topic.ts';
 import type {
@@ -15,6 +15,7 @@ import type {
 } from '../api.ts';
 import { checkAppendOptions } from '../append-options.ts';
 import { toRules, toSettings } from '../consumers/consumer-options.ts';
+import { readOptions } from '../reading/read-options.ts';
 import type { NodeStreamParts } from '../stream-context.ts';
 import { checkNoSequence, sequenceError, sumStreams } from './partition-sums.ts';
 import { PartitionedConsumer } from './partitioned-consumer.ts';
@@ -54,9 +55,9 @@ export class PartitionedStream implements EventStream {
     return !this.#isReplaced;
   }
 
-  async append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
-    checkAppendOptions(options);
-    const { topic = `/stream/${this.name}`, key, expect } = options;
+  async append(value: unknown, options?: AppendOptions): Promise<AppendReceipt> {
+    const checked = checkAppendOptions(options);
+    const { topic = `/stream/${this.name}`, key, expect } = checked;
     if (this.#isReplaced) {
       throw new ClusterError(
         'not-found',
@@ -72,13 +73,17 @@ export class PartitionedStream implements EventStream {
         ? findTopicPartition(normalizeTopic(topic), this.#partitioning)
         : findKeyPartition(key, this.#partitioning.count);
     const stream = must(this.#partitions[partition], 'the partition of a key');
-    return { ...(await stream.append(value, { ...options, topic })), partition };
+    return { ...(await stream.append(value, { ...checked, topic })), partition };
   }
 
-  read({ partition, ...options }: ReadOptions = {}): StreamReading {
-    if (partition !== undefined) checkInteger('partition', partition, 0, this.#partitioning.count - 1);
-    else if (options.after === undefined) checkNoSequence(this.name, options.from);
-    else throw sequenceError(this.name, 'after');
+  read(given: ReadOptions = {}): StreamReading {
+    const { partition, after } = readOptions.read('read', given);
+    const { partition: _partition, ...options } = given;
+    const { count } = this.#partitioning;
+    if (partition === undefined) {
+      if (after !== undefined) throw sequenceError(this.name, 'after');
+      checkNoSequence(this.name, options.from);
+    } else if (partition >= count) throw optionError('partition', `give one from 0 to ${count - 1}`, partition);
     // Only validates the options: `read` throws for invalid ones, and does no I/O yet.
     this.#partitions[0]?.read(options);
     // Read only the requested partition, or all if none is given.

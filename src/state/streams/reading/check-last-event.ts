@@ -3,24 +3,9 @@
  * leaders in a network partition, merging their logs may have given that sequence to another record. The event's time
  * reveals this, and the reader then gets a gap instead of silently skipping records.
  */
-import { checkObject, optionError } from '../../../base/option-checks.ts';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.ts';
-import type { ReadOptions, StreamGap } from '../api.ts';
 import type { StreamHost } from '../stream-host.ts';
-
-/** The last event that a reader has got. */
-type LastEvent = NonNullable<ReadOptions['after']>;
-
-/** Checks the option `after`. Throws `invalid-options`. */
-export function checkAfter({ after, from }: ReadOptions): void {
-  if (after === undefined) return;
-  const advice = 'give the sequence and timeMs of an event';
-  checkObject('after', advice, after);
-  if (!Number.isSafeInteger(after.sequence) || after.sequence < 1 || !Number.isFinite(after.timeMs)) {
-    throw optionError('after', advice, { sequence: after.sequence, timeMs: after.timeMs });
-  }
-  if (from !== undefined) throw optionError('from', 'leave it out if you give after', from);
-}
+import type { LastEvent, StreamGap } from './read-options.ts';
 
 /**
  * Returns a `merged` gap if the reader's last event is no longer at its sequence. It is unknown where the two logs

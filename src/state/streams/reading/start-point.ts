@@ -1,7 +1,3 @@
-import { checkObject, optionError } from '../../../base/option-checks.ts';
-import { measurePattern } from '../../../base/topic.ts';
-import type { ReadOptions } from '../api.ts';
-
 /** Where reading begins, in a form that can be sent. */
 export type StartPoint =
   | { readonly kind: 'start' }
@@ -9,29 +5,13 @@ export type StartPoint =
   | { readonly kind: 'sequence'; readonly sequence: number }
   | { readonly kind: 'time'; readonly timeMs: number };
 
-const advice = "give 'start', 'new', { sequence } or { time }";
-
-/** Validates and converts the option `from`. Throws `invalid-options`. */
-export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint {
-  if (from === 'start' || from === 'new') return { kind: from };
-  checkObject('from', advice, from);
-  if ('sequence' in from) {
-    if (!Number.isSafeInteger(from.sequence) || from.sequence < 0) {
-      throw optionError('from.sequence', 'give an integer', from.sequence);
-    }
-    return { kind: 'sequence', sequence: Math.max(1, from.sequence) };
-  }
-  if (!('time' in from)) throw optionError('from', advice, from);
-  const timeMs = Number(from.time);
-  if (Number.isNaN(timeMs)) throw optionError('from.time', 'give a Date or milliseconds since 1970', from.time);
-  return { kind: 'time', timeMs };
-}
-
-/** Validates the option `topics`; `undefined` means all topics. Throws `invalid-topic`. */
-export function toPatterns(topics: ReadOptions['topics']): readonly string[] | undefined {
-  if (topics === undefined) return undefined;
-  const patterns = typeof topics === 'string' ? [topics] : topics;
-  // `measurePattern` throws for an invalid pattern.
-  for (const pattern of patterns) measurePattern(pattern);
-  return patterns;
+/** Converts the option `from`, whose parts `startField` has checked. */
+export function toStartPoint(
+  from: 'start' | 'new' | { readonly sequence?: number; readonly time?: number },
+): StartPoint {
+  if (typeof from === 'string') return { kind: from };
+  const { sequence, time: timeMs } = from;
+  if (sequence !== undefined && timeMs === undefined) return { kind: 'sequence', sequence: Math.max(1, sequence) };
+  if (timeMs !== undefined && sequence === undefined) return { kind: 'time', timeMs };
+  throw new Error('give either sequence or time');
 }

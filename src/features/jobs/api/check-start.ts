@@ -1,0 +1,14 @@
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { type JobContract, toContract } from '../define-job.ts';
+import type { JobStart } from '../options.ts';
+import { readRunStart } from '../run-start.ts';
+
+/**
+ * Rejects as `start` would, for a caller that starts the run later. Resolves with the run to pass to `start` then: its
+ * input is filtered, and its delay has become `at` in milliseconds. It cannot know whether the job can get the stream
+ * that an input of more than 16 KiB needs.
+ */
+export async function checkStart(job: string | JobContract, run: JobStart, nowWallMs: number): Promise<JobStart> {
+  const { id, input, dueAtMs: at, priority, reuseId } = await readRunStart(toContract(job), run, nowWallMs);
+  return { id, ...withoutUndefined({ input, at, priority }), ...(reuseId && { reuseId }) };
+}
