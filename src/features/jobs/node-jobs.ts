@@ -427,7 +427,13 @@ async function findRunById(store: JobStore, id: string): Promise<RunHead | undef
 }
 
 function toStartChange({ id, value, dueAtMs, priority }: RunStart, headers: unknown, createdAtMs: number): RunChange {
-  const record = Object.assign(createRun(id, value.json), { packed: value.packed, headers, dueAtMs, priority, createdAtMs });
+  const record = Object.assign(createRun(id, value.json), {
+    packed: value.packed,
+    headers,
+    dueAtMs,
+    priority,
+    createdAtMs,
+  });
   return { key: idToKey(id), expected: 'unknown', version: 0, record };
 }
 

@@ -35,7 +35,9 @@ export async function readRunStart(job: JobContract, run: JobStart, nowMs: numbe
 
 /** When a run is due, or `undefined` if it may begin now. */
 export function findDueAtMs({ delayMs, at }: Resolved<typeof timeFields>, nowMs: number): number | undefined {
-  if (delayMs !== undefined && at !== undefined) throw new ClusterError('invalid-options', 'give delay or at, not both');
+  if (delayMs !== undefined && at !== undefined) {
+    throw new ClusterError('invalid-options', 'give delay or at, not both');
+  }
   const dueAtMs = at ?? nowMs + (delayMs ?? 0);
   return dueAtMs > nowMs ? dueAtMs : undefined;
 }

@@ -55,7 +55,9 @@ async function defineAtStart(
   const plan = { budget: 'streams', pause: 250, isIdempotent: true, untilMs: () => untilMs, classify };
   try {
     return await retry(clock, plan, () => {
-      if (signal?.aborted === true) throw new ClusterError('cancelled', `the definition of stream ${name} was cancelled`);
+      if (signal?.aborted === true) {
+        throw new ClusterError('cancelled', `the definition of stream ${name} was cancelled`);
+      }
       obstacle = findObstacle(host, streams);
       if (obstacle !== undefined && clock.now() >= warnAtMs) {
         warnAtMs = Infinity;

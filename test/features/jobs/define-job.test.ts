@@ -87,7 +87,8 @@ describe('defineJob', () => {
 
   it('returns a worker that await using stops, after its running handlers', async () => {
     const use = async (): Promise<void> => {
-      await using _worker = await jobs.define(resize, {}, () => sleep(sim.simulator, 1000).then(() => 1));
+      await using stack = new AsyncDisposableStack();
+      stack.use(await jobs.define(resize, {}, () => sleep(sim.simulator, 1000).then(() => 1)));
       await jobs.start(resize, { id: 'x', input: { url: '' } });
       await sleep(sim.simulator, 500);
     };
@@ -106,7 +107,10 @@ describe('defineJob', () => {
     await sim.settle(jobs.start(resize, { id: 'x', input: { url: '' } }));
     await sim.pass(5000);
     assert.equal((await sim.settle(jobs.status(resize, 'x')))?.attempt, 0);
-    await assert.rejects(jobs.define(resize, { signal: abort.signal }, () => 1), { code: 'cancelled' });
+    await assert.rejects(
+      jobs.define(resize, { signal: abort.signal }, () => 1),
+      { code: 'cancelled' },
+    );
   });
 
   it('takes the durations and times of Temporal', async () => {

@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { endedToInfo, endedToStatus } from '../../../src/features/jobs/job-records.ts';
-import { inputToJobValue, progressToFields, readJobValue, resultToJobValue, showProgress } from '../../../src/features/jobs/job-values.ts';
+import {
+  inputToJobValue,
+  progressToFields,
+  readJobValue,
+  resultToJobValue,
+  showProgress,
+} from '../../../src/features/jobs/job-values.ts';
 import { Order, plainOrder, Price } from '../../database-rows.ts';
 
 const at = new Date(5000);

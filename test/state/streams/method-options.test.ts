@@ -52,7 +52,8 @@ for (const settings of [{}, { partitions: 2 }]) {
     it('stop a handler by await using, after its running calls', async () => {
       await append('a');
       const useHandler = async (): Promise<void> => {
-        await using _handler = orders.consumer('first').handle(work);
+        await using handler = orders.consumer('first').handle(work);
+        assert.equal(typeof handler, 'function');
         await sleep(cluster.simulator, 500);
       };
       const useConsumer = async (): Promise<void> => {
@@ -128,6 +129,8 @@ describe('checkAppend', () => {
   it('refuses what append would', () => {
     checkAppend('orders', { id: 'x', headers: { a: 'b' } });
     assert.throws(() => checkAppend('orders', { topic: '/a/*' }), { code: 'invalid-topic' });
-    for (const name of ['a b', 'scalebus-job.mail']) assert.throws(() => checkAppend(name, {}), { code: 'invalid-options' });
+    for (const name of ['a b', 'scalebus-job.mail']) {
+      assert.throws(() => checkAppend(name, {}), { code: 'invalid-options' });
+    }
   });
 });

@@ -48,7 +48,13 @@ export interface StoredSettings extends ConsumerSettings {
 
 /** Validates the options of a program without adding defaults. Throws `invalid-options` or `invalid-topic`. */
 export function toSettings(options: ConsumerOptions): ConsumerSettings {
-  const { from, topics, retry, signal: _signal, ...otherOptions } = read(consumerFields, options, {
+  const {
+    from,
+    topics,
+    retry,
+    signal: _signal,
+    ...otherOptions
+  } = read(consumerFields, options, {
     ownerName: 'a consumer',
     withoutDefaults: true,
   });

@@ -41,10 +41,7 @@ export class PartitionedConsumer implements StreamConsumer {
     const { concurrency, onError, signal } = handleOptions.read('handle', options);
     checkFunction('the handler of a consumer', handle);
     const { partitions } = this.#parts;
-    const serializers = Array.from(
-      { length: concurrency < partitions.length ? concurrency : 0 },
-      createSerializer,
-    );
+    const serializers = Array.from({ length: concurrency < partitions.length ? concurrency : 0 }, createSerializer);
     let hasReportedError = false;
     const reportFirstError = (error: ClusterError): unknown =>
       hasReportedError ? undefined : ((hasReportedError = true), onError?.(error));

@@ -34,7 +34,10 @@ describe('a consumer with a typed event', () => {
       const options = { retry: { attempts: 1 }, ackWait: '1s' } as const;
       const consumer = older.consumer(orders, 'billing', options);
       const got: unknown[] = [];
-      const listStopped = () => healthOf(hostOf(leader)).listRaisedWarnings().map(({ message }) => message);
+      const listStopped = () =>
+        healthOf(hostOf(leader))
+          .listRaisedWarnings()
+          .map(({ message }) => message);
 
       consumer.handle(({ value }) => void got.push(value));
       await cluster.pass(10_000);
