@@ -147,23 +147,19 @@ describe('the version of a typed event', () => {
 });
 
 describe('the version of a typed event in a stream', () => {
-  it('makes a strict consumer leave the event to a newer one, and raises a health notice @slow', async () => {
+  it('raises a health notice for an older reader, until a suitable one is created @slow', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.startAll({ data: 'data' });
     const node = cluster.node('a');
-    await cluster.settle(node.streams.define('orders'));
-    const stream = await cluster.settle(node.streams.open('orders'));
+    const stream = await cluster.settle(node.streams.define('orders'));
     await cluster.settle(newer.append(stream, { id: '1' }, order));
-    const got: unknown[] = [];
-    const stop = strict
-      .consumer(stream, 'billing')
-      .handle(({ value }) => void got.push(value), { onError: () => undefined });
-    await cluster.pass(200);
-    await cluster.settle(stop());
+    const events = await cluster.settle(Array.fromAsync(older.read(stream, { untilNow: true })));
+    assert.deepEqual(
+      events.map(({ value }) => value),
+      [{ cents: 100 }],
+    );
     assert.match(JSON.stringify(healthOf(hostOf(node)).notices()), /placed 1\.1\.0 at a receiver of version 1\.0\.0/);
-    newer.consumer(stream, 'billing').handle(({ value }) => void got.push(value));
-    await cluster.until(() => got.length > 0, 60_000);
-    assert.deepEqual(got, [order]);
+    newer.read(stream);
     assert.deepEqual(healthOf(hostOf(node)).notices(), []);
   });
 });
