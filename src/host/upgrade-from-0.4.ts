@@ -67,6 +67,11 @@ export function streamMethodsFor040<Handler>(whenKnown: Handler): { readonly whe
   return { whenKnown };
 }
 
+/** The slots of an object type without `slots`, while a member of 0.4.0 may still define it with its own default. */
+export function findDefaultSlotsOf040(links: Iterable<{ readonly peer: LinkPeer }>): number | undefined {
+  return [...links].some(({ peer }) => peer.role === 'peer' && isPeerOf040(peer.capabilities)) ? 4096 : undefined;
+}
+
 /** A settled replica-only node of 0.4.0 publishes the phase `new` in its role row, together with this flag. */
 export const settledRoleFlagOf040 = 8;
 

@@ -47,7 +47,7 @@ export interface PlacementRole {
   readonly format?: number;
   /**
    * The number of slots: a power of two up to 16,384. It must be the same on every node, and never change. @defaultValue
-   * 4096
+   * 256
    */
   readonly slots?: number;
   /**

@@ -17,5 +17,7 @@ export const dataDirectoryContract = defineService('scalebus.placement', {
      * strict records.
      */
     ends: call<{ readonly role: string }, readonly SlotEnd[]>({ idempotent: true }),
+    /** Returns the number of slots of a role in the data directory, or `undefined` if that does not have the role. */
+    slots: call<{ readonly role: string }, number | undefined>({ idempotent: true }),
   },
 });

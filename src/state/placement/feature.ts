@@ -23,7 +23,11 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
     // on this disk.
     host.clusterParts.rpc.register(
       dataDirectoryContract,
-      { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },
+      {
+        ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []),
+        slots: async ({ role }) =>
+          hasStoredRole(state, role) ? (await host.use(placement)).readSlots(role) : undefined,
+      },
       { id: 'node' },
     );
     // The rules and objects of other nodes may need this node for their replicas.

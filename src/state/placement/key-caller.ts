@@ -21,6 +21,8 @@ export interface KeyCallerDeps {
   readonly findHosted: (role: string) => HostedRole | undefined;
   /** Returns the nodes and slot owners of a role; `undefined` if no node has it. */
   readonly findView: (role: string) => RoleView | undefined;
+  /** True if this node is about to join the role. */
+  readonly isJoining: (role: string) => boolean;
   /** Notifies the next owner of a slot that a call is waiting for it. */
   readonly requestTakeover: (node: string, role: string, slot: number) => void;
   /** The other nodes that are starved of CPU time. */
@@ -133,7 +135,9 @@ export class KeyCaller implements KeyCallContext {
     const { findHosted, findView, links } = this.#deps;
     const hosted = findHosted(role);
     const view = findView(role);
-    if (view === undefined || (hosted === undefined && view.nodes.size === 0)) return { kind: 'no-role' };
+    if (view === undefined || (hosted === undefined && view.nodes.size === 0)) {
+      return { kind: this.#deps.isJoining(role) ? 'wait' : 'no-role' };
+    }
     const self = this.self.name;
     // Without a known owner, a node that has joined the role handles the call itself, and any other node waits.
     const owner = hint ?? view.directory.ownerOf(hash & (view.slots - 1))?.node ?? self;

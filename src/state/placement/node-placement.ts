@@ -40,6 +40,7 @@ import { HostedRole } from './hosted-role.ts';
 import type { RoleDefinition } from './hosted-role-deps.ts';
 import type { MemberDataDirectories } from './role-outsiders.ts';
 import type { SlotCounts } from './slot-counts.ts';
+import { lookUpSlots, slotsDefault } from './slot-count-lookup.ts';
 import { findSlots, RoleView } from './role-view.ts';
 import { StoreCapacity } from './stored/store-capacity.ts';
 import type { RetainedRecords } from './api/retained-records.ts';
@@ -97,6 +98,8 @@ export class NodePlacement implements Placement {
    * then lose its own.
    */
   readonly #erasing = new Set<string>();
+  /** Roles that this node will join as soon as `chooseSlots` has their number of slots. */
+  readonly #joining = new Set<string>();
   readonly #recruited: RecruitedReplicas | undefined;
   readonly #counts: Record<string, number> = {};
   readonly #unlisten: readonly Unlisten[];
@@ -156,6 +159,7 @@ export class NodePlacement implements Placement {
       links,
       findHosted: (role) => this.#hostedRoles.get(role),
       findView: (role) => this.#findView(role),
+      isJoining: (role) => this.#joining.has(role),
       table,
       requestTakeover: (node, role, slot) => this.#channels.sendSlot(node, role, { kind: 'want', slot }),
       listStarved: () => deps.degraded.listStarvedPeers(),
@@ -225,6 +229,11 @@ export class NodePlacement implements Placement {
   findReplicaOnly(role: string): HostedRole | undefined {
     const hosted = this.#hostedRoles.get(role);
     return hosted?.isCopyOnly === true ? hosted : undefined;
+  }
+
+  chooseSlots(role: string): Promise<number | undefined> {
+    this.#joining.add(role);
+    return beginOutsideCalls(() => lookUpSlots(this.#deps, role)).finally(() => this.#joining.delete(role));
   }
 
   join(role: RoleDefinition): PlacedRole {
@@ -519,7 +528,6 @@ function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlace
 
 /** How long a stopping node waits for the responses to its own calls. */
 const ownCallsWaitMs = 2000;
-const slotsDefault = 4096;
 const warnings: Readonly<Record<string, string>> = {
   partial:
     'some keys continue without their records, because no node that had them is here: they are merged if one returns',

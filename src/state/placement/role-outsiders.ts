@@ -9,6 +9,8 @@ export interface MemberDataDirectories {
   members(): readonly string[];
   /** Fetches the newest change of each slot of a role from a member's data directory. */
   ends(node: string, role: string): Promise<readonly SlotEnd[]>;
+  /** Fetches the number of slots of a role from a member's data directory; `undefined` if that does not have it. */
+  slots(node: string, role: string): Promise<number | undefined>;
 }
 
 export interface RoleOutsidersDeps {

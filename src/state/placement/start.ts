@@ -15,6 +15,7 @@ import { registry } from '../registry/feature.ts';
 import { clusterDataOf } from '../sinks/api/cluster-data.ts';
 import { nodeSinksOf } from '../sinks/api/node-sinks-of.ts';
 import { degradedNodesOf } from './api/degraded-nodes.ts';
+import { readStoredSlots } from './api/read-stored-slots.ts';
 import { hasStoredRole } from './api/stored-roles.ts';
 import { isLoopbackHost } from '../../base/address.ts';
 import { countNamedNodes } from '../../host/named-nodes.ts';
@@ -36,10 +37,18 @@ export interface PlacementHostOptions extends Pick<NodePlacementDeps, 'exposeSta
 export interface RunningPlacement {
   readonly placement: Placement;
   /**
+   * Returns the `slots` for `join` if the user has not chosen them: those that the role already has in the cluster, or
+   * else the default. While that is unknown, it waits, and so do this node's calls to the role. Resolves with
+   * `undefined` if the node stops first.
+   */
+  chooseSlots(role: string): Promise<number | undefined>;
+  /**
    * Returns the newest change of each slot of a role in the data directory. Another node queries it before taking over,
    * so that it does not continue with outdated records.
    */
   readEnds(role: string): readonly SlotEnd[];
+  /** Returns the number of slots of a role in the data directory. */
+  readSlots(role: string): number | undefined;
   /** Ends a role of which this node only holds replicas, and deletes them. */
   eraseReplicas(role: string): Promise<void>;
   /** Hands over the slots that this node owns. */
@@ -50,7 +59,7 @@ export interface RunningPlacement {
   close(): void;
 }
 
-const slotEndsTimeoutMs = 2000;
+const queryTimeoutMs = 2000;
 
 /** Starts placement, which lets a node own keys and call their owners. */
 export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement {
@@ -75,7 +84,8 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     retainedRecords: retained,
     dataDirectories: {
       members: () => findStoringMembers({ membership, links }),
-      ends: (node, role) => client.ends({ role }, { node, timeoutMs: slotEndsTimeoutMs }),
+      ends: (node, role) => client.ends({ role }, { node, timeoutMs: queryTimeoutMs }),
+      slots: (node, role) => client.slots({ role }, { node, timeoutMs: queryTimeoutMs }),
     },
     registry: () => host.api(registry),
   });
@@ -97,7 +107,9 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   const readEnds = (role: string): readonly SlotEnd[] =>
     state === undefined || retained?.isHidden(role) === true ? [] : readSlotEnds(state, role);
   const eraseReplicas = async (role: string): Promise<void> => placement.findReplicaOnly(role)?.erase();
-  return { placement, readEnds, eraseReplicas, close, stop };
+  const readSlots = (role: string): number | undefined => state && readStoredSlots(state, role);
+  const chooseSlots = (role: string): Promise<number | undefined> => placement.chooseSlots(role);
+  return { placement, chooseSlots, readEnds, readSlots, eraseReplicas, close, stop };
 }
 
 function readSetup(host: FeatureHost<PlacementHostOptions>): ClusterSetup {
