@@ -3,6 +3,7 @@ import { devices } from '../features/devices/feature.ts';
 import { files } from '../features/files/feature.ts';
 import { history } from '../features/history/feature.ts';
 import { jobs } from '../features/jobs/feature.ts';
+import { objectNodeOf } from '../features/objects/api/object-node.ts';
 import { objects } from '../features/objects/feature.ts';
 import { rollouts } from '../features/rollouts/feature.ts';
 import { shared } from '../features/shared/feature.ts';
@@ -54,6 +55,7 @@ class AssembledNode extends AssembledCore<ResolvedNodeOptions> implements Cluste
     ]);
     super(host);
     this.#host = host;
+    objectNodeOf(host, this);
     this.devices = host.api(devices);
     this.bridges = host.api(bridges);
     this.files = host.api(files);

@@ -29,7 +29,6 @@ export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOpt
   placement,
   streams,
   resources,
-  objects,
   shared,
   jobs,
   workers,
@@ -42,5 +41,6 @@ export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOpt
   bridges,
   history,
   rules,
+  objects,
   operations,
 ];

@@ -11,6 +11,7 @@ import type { JobListState } from './job-states.ts';
 import type { JobListOptions, JobOptions, JobStart, JobTime, JobWaitOptions, NewJobRun } from './options.ts';
 
 export type { JobListState } from './job-states.ts';
+export type { JobContract } from './define-job.ts';
 export type { JobListOptions, JobOptions, JobStart, JobTime, JobWaitOptions, NewJobRun } from './options.ts';
 
 /** One attempt of a run, as its handler sees it. */

@@ -13,12 +13,12 @@ export interface AlarmsDeps {
   readonly clock: Clock;
   /** The current time on the clock in which alarm times are given. */
   readonly nowMs: () => number;
-  /** Runs the due timer or reminder of an object. Resolves with false if that failed, and never rejects. */
+  /** Does the work that is due for an object. Resolves with false if that failed, and never rejects. */
   readonly fire: (key: string) => Promise<boolean>;
 }
 
 /**
- * Wakes keyed objects when their next timer or reminder is due. It holds one alarm per object, like an alarm clock, and
+ * Wakes keyed objects when a timer, a reminder or a delivery is due. It holds one alarm per object, like an alarm clock, and
  * is unrelated to the alarms of rules. An alarm keeps firing until it is cleared or set to a later time.
  */
 export class Alarms {

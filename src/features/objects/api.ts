@@ -1,6 +1,18 @@
+import type { EventDefinition } from '../../cluster/bus/define-event.ts';
+import type { Contexts } from '../../cluster/rpc/context-types.ts';
+import type { HostNode } from '../../host/host-node.ts';
+import type { Registry } from '../../state/registry/api.ts';
+import type { ClusterConfig } from '../../state/resources/api/cluster-config.ts';
+import type { AppendOptions, Streams } from '../../state/streams/api.ts';
+import type { Devices } from '../devices/api.ts';
+import type { Files } from '../files/api.ts';
+import type { History } from '../history/api.ts';
+import type { JobContract, Jobs, JobStart } from '../jobs/api.ts';
+import type { SharedData } from '../shared/api.ts';
 import type { TypedSchema } from '../../cluster/bus/schema.ts';
 import type { KeyPlacement } from '../../state/placement/api.ts';
-import type { Duration } from '../../config/units.ts';
+import type { Given } from '../../config/field.ts';
+import type { objectCallOptions, scheduleOptions, typeSettings } from './options.ts';
 
 /**
  * Keyed objects: for each type and key, one object in the cluster. Its state is replicated, and moves with it.
@@ -47,7 +59,7 @@ export interface ObjectType<
 }
 
 /** The state and the methods of a type. State, inputs and results are data, as in calls of services. */
-export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas> {
+export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas> extends Given<typeof typeSettings> {
   /** The state of a new object, or a function that returns it. */
   readonly state: State | ((key: string) => State);
   /**
@@ -65,27 +77,6 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
    * @defaultValue with `strict: false`, the first state, and an event with the other
    */
   readonly merge?: (newer: State, older: State) => State;
-  /** After this time without a call, only the encoded state stays in memory. 10 ms to a day. @defaultValue '30s' */
-  readonly idle?: Duration;
-  /** `idle` in milliseconds. */
-  readonly idleMs?: number;
-  /** A method that takes longer fails, and the next call runs. 10 ms to an hour. @defaultValue '30s' */
-  readonly methodMax?: Duration;
-  /** `methodMax` in milliseconds. */
-  readonly methodMsMax?: number;
-  /** Nodes that have each object, the owner included. @defaultValue that of the data nodes, but at least 2 */
-  readonly copies?: 1 | 2 | 3;
-  /**
-   * An object never has two owners, never starts again empty, and stops in a half without a majority. It needs a
-   * registry. Where no node has a data directory, an explicit `true` also needs two nodes.
-   * @defaultValue true, unless the type has `merge`, `copies: 1` or `stored: false`, the node has `strict: false`,
-   * or it runs on loopback without a registry
-   */
-  readonly strict?: boolean;
-  /** Stores the state in the data directory, on nodes that have one. @defaultValue true */
-  readonly stored?: boolean;
-  /** Objects move in groups, the slots. A power of two up to 16,384, which can never change. @defaultValue 4096 */
-  readonly slots?: number;
 }
 
 /** Schemas of zod, valibot, arktype or another Standard Schema library, by the name of their method. */
@@ -142,10 +133,33 @@ export type ObjectReads<State> = Readonly<Record<string, (object: ObjectView<Sta
 /** The reads of a type that has none. */
 export type NoMethods = Readonly<Record<symbol, never>>;
 
+/** The node on which a method runs. It is the program's `ClusterNode`, with the parts that a method may need. */
+export interface ObjectNode extends HostNode {
+  readonly context: Contexts;
+  readonly config: ClusterConfig;
+  readonly registry: Registry;
+  readonly streams: Streams;
+  readonly shared: SharedData;
+  readonly jobs: Jobs;
+  readonly devices: Devices;
+  readonly files: Files;
+  readonly history: History;
+  readonly objects: KeyedObjects;
+}
+
+/** Options of `object.append`. Without `topic` and `key`, the key is that of the object. */
+export interface ObjectAppendOptions extends Pick<AppendOptions, 'topic' | 'key' | 'id' | 'headers'> {}
+
+/** The run to pass to `object.startJob`. Without an `id`, it gets a random one. */
+export type ObjectJobStart<Input = unknown> = Partial<Omit<JobStart, 'input' | 'reuseId' | 'signal'>> &
+  (undefined extends Input ? { readonly input?: Input } : { readonly input: Input });
+
 /** An object as a read sees it. It is valid until the method ends. */
 export interface ObjectView<State> {
   readonly key: string;
   readonly state: Readonly<State>;
+  /** The node that owns the object now. What a method does through it happens at once, and is never rolled back. */
+  readonly node: ObjectNode;
   /** The fencing token, for actions outside the cluster. Each later owner of a strict object has a higher one. */
   readonly token: number;
   /** True if earlier state may be missing, because all replicas were gone at once. Never true if the type is strict. */
@@ -160,7 +174,25 @@ export interface KeyedObject<State> extends ObjectView<State> {
    * external side effect.
    */
   save(): Promise<void>;
-  /** Deletes the state, the reminders and the timers when the method ends. */
+  /**
+   * Appends to a stream if and only if the method's change is stored. The record waits with the state until the stream
+   * has it, in the order of all that the object hands on. Throws `invalid-options`, `invalid-value`, and `overloaded` if
+   * too much is waiting.
+   */
+  append(stream: string, value: unknown, options?: ObjectAppendOptions): void;
+  /** Appends a typed event. If its schema refuses the value, the method fails. */
+  append<Names extends string, Value>(
+    stream: string,
+    event: EventDefinition<Names, Value, unknown>,
+    names: NoInfer<Readonly<Record<Names, string>>>,
+    value: NoInfer<Value>,
+  ): void;
+  /**
+   * Starts a run of a job if and only if the method's change is stored, like `append`, and returns its id. If the run is
+   * invalid, the method fails.
+   */
+  startJob<Input>(job: string | JobContract<Input, unknown, unknown>, run: NoInfer<ObjectJobStart<Input>>): string;
+  /** Deletes the state, the reminders and the timers when the method ends. What it has handed on is still delivered. */
   delete(): void;
   /** Calls a method later. A reminder is stored with the state, and is repeated until the method succeeds. */
   setReminder(method: string, schedule: ObjectSchedule): void;
@@ -195,34 +227,10 @@ type ScheduledInput<Input extends unknown[]> = { readonly input?: NoInfer<Input[
 >;
 
 /** When a timer or a reminder calls its method. It needs `after`, `every` or both. */
-export interface ObjectSchedule {
-  /** Time until the first call. @defaultValue `every` */
-  readonly after?: Duration;
-  /** `after` in milliseconds. */
-  readonly afterMs?: number;
-  /** Time between calls, at least 10 ms. Missed calls become one. @defaultValue one call */
-  readonly every?: Duration;
-  /** `every` in milliseconds. */
-  readonly everyMs?: number;
-  readonly input?: unknown;
-  /**
-   * The name of the timer or reminder, which replaces an earlier one with the same name. @defaultValue the name of the
-   * method
-   */
-  readonly name?: string;
-}
+export interface ObjectSchedule extends Given<typeof scheduleOptions> {}
 
 /** Options of one call. */
-export interface ObjectCallOptions {
-  /** Timeout of the call, including the wait for a new owner. @defaultValue '10s' */
-  readonly timeout?: Duration;
-  /** `timeout` in milliseconds. */
-  readonly timeoutMs?: number;
-  /** Sends the call again if the owner fails. The method may then run twice, but the state changes once. @defaultValue false */
-  readonly repeat?: boolean;
-  /** Cancels the call. */
-  readonly signal?: AbortSignal;
-}
+export interface ObjectCallOptions extends Given<typeof objectCallOptions> {}
 
 /** The methods and reads of a type, as callers see them. */
 export type ObjectClient<Type> = Type extends {

@@ -1,22 +1,7 @@
-import { checkSchemas } from '../../cluster/rpc/contract.ts';
-import {
-  checkFlag,
-  checkFunction,
-  checkNumber,
-  checkObject,
-  checkOptionNames,
-  optionError,
-} from '../../base/option-checks.ts';
-import type {
-  CheckedDefinition,
-  NoMethods,
-  ObjectDefinition,
-  ObjectMethods,
-  ObjectReads,
-  ObjectSchemas,
-  ObjectType,
-} from './api.ts';
-import { findGivenMs } from '../../config/given-time.ts';
+import { optionError } from '../../base/option-checks.ts';
+import type { Resolved } from '../../config/field.ts';
+import type { CheckedDefinition, NoMethods, ObjectMethods, ObjectReads, ObjectSchemas, ObjectType } from './api.ts';
+import { definitionOptions, methodLengthMax } from './options.ts';
 
 /** Describes a type of keyed objects, for `node.objects.define` and `node.objects.get`. Throws `invalid-options`. */
 export function defineObject<
@@ -28,31 +13,23 @@ export function defineObject<
   name: string,
   definition: CheckedDefinition<State, Methods, Reads, Schemas>,
 ): ObjectType<State, Methods, Reads, Schemas> {
-  checkTypeName(name);
-  checkOptionNames(definition, optionNames, `the object type ${name}`);
-  const { state, methods, reads = {}, schemas = {}, merge, strict, stored } = definition;
-  if (state === undefined) {
-    throw optionError('state', 'give the state of a new object, or a function that returns it', state);
-  }
-  checkMethods('methods', methods, {});
-  checkMethods('reads', reads, methods);
-  checkMethodSchemas(schemas, Object.keys({ ...methods, ...reads }));
-  if (merge !== undefined) checkFunction('merge', merge);
-  readTimes(definition);
-  if (strict !== undefined) checkFlag('strict', strict);
-  if (stored !== undefined) checkFlag('stored', stored);
+  readDefinition({ name, definition });
   return { name, definition };
 }
 
-/** The times of a definition in milliseconds, with their defaults. Throws `invalid-options`. */
-export function readTimes(
-  definition: Pick<ObjectDefinition<unknown, unknown, unknown>, 'idle' | 'idleMs' | 'methodMax' | 'methodMsMax'>,
-): { readonly idleMs: number; readonly methodMsMax: number } {
-  const idleMs = findGivenMs('idle', definition.idle, definition.idleMs) ?? 30_000;
-  const methodMsMax = findGivenMs('methodMax', definition.methodMax, definition.methodMsMax) ?? 30_000;
-  checkNumber('idleMs', idleMs, 10, 86_400_000);
-  checkNumber('methodMsMax', methodMsMax, 10, 3_600_000);
-  return { idleMs, methodMsMax };
+/** Checks a type, and returns its definition with the defaults. Throws `invalid-options`. */
+export function readDefinition(type: {
+  readonly name: string;
+  readonly definition: unknown;
+}): Resolved<typeof definitionOptions> {
+  checkTypeName(type.name);
+  const definition = definitionOptions.read(`the object type ${type.name}`, type.definition);
+  const names = [...Object.keys(definition.methods), ...Object.keys(definition.reads)];
+  const badName = names.find((name, index) => !isMethodName(name) || names.indexOf(name) !== index);
+  if (badName !== undefined) throw optionError('methods and reads', 'give a short name that has no other use', badName);
+  const unknownName = Object.keys(definition.schemas).find((name) => !names.includes(name));
+  if (unknownName !== undefined) throw optionError('schemas', `give one of ${names.join(', ')}`, unknownName);
+  return definition;
 }
 
 /** Throws `invalid-options` for an invalid type name. */
@@ -69,40 +46,3 @@ export function checkTypeName(name: unknown): void {
 export function isMethodName(name: string): boolean {
   return name !== 'then' && name !== 'toJSON' && !(name in Object.prototype) && name.length <= methodLengthMax;
 }
-
-/** Maximum length of a method name. */
-export const methodLengthMax = 128;
-
-function checkMethods(option: string, methods: object, usedNames: object): void {
-  checkObject(option, 'give an object with functions', methods);
-  for (const [name, method] of Object.entries(methods)) {
-    checkFunction(`${option}.${name}`, method);
-    if (!isMethodName(name) || name in usedNames) {
-      throw optionError(option, 'give a short name that has no other use', name);
-    }
-  }
-}
-
-function checkMethodSchemas(schemas: ObjectSchemas, methods: readonly string[]): void {
-  checkOptionNames(schemas, new Set(methods), 'schemas');
-  for (const [name, methodSchemas] of Object.entries(schemas)) {
-    checkOptionNames(methodSchemas, new Set(['input', 'output']), `the schemas of ${name}`);
-    checkSchemas(methodSchemas);
-  }
-}
-
-const optionNames = new Set([
-  'state',
-  'methods',
-  'reads',
-  'schemas',
-  'merge',
-  'idle',
-  'idleMs',
-  'methodMax',
-  'methodMsMax',
-  'copies',
-  'strict',
-  'stored',
-  'slots',
-]);

@@ -36,7 +36,7 @@ export class EarlyObjects implements KeyedObjects {
     const type: ObjectType = Reflect.apply(defineObject, undefined, parts);
     const objects = await this.#load();
     if (this.#waitingCalls === 0) this.#objects = objects;
-    objects.define(type);
+    await objects.define(type);
     return type;
   }
 

@@ -9,16 +9,26 @@ import type { BusApi } from '../../cluster/bus/api.ts';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.ts';
 import { isSchema } from '../../cluster/rpc/contract.ts';
 import { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
-import type { ObjectSchemas, ObjectType } from './api.ts';
+import type { CancelToken } from '../../base/cancel.ts';
+import type { NodeHealth } from '../../host/node-health.ts';
+import type { ObjectNode, ObjectSchemas, ObjectType } from './api.ts';
 import type { CallResult, OwnedCall, PlacedRole, Placement } from '../../state/placement/api.ts';
 import { missingMethodError } from '../../state/placement/api/missing-method.ts';
 import { Alarms } from './alarms.ts';
 import { LoadedObject } from './loaded-object.ts';
 import { findCaller } from './local-caller.ts';
 import { mergeObject } from './merge-object.ts';
-import { callKinds, findReminderTime, noScheduledCalls, type ObjectRecord, type ObjectWire } from './object-wire.ts';
+import {
+  callKinds,
+  emptyOutbox,
+  findPendingWork,
+  noScheduledCalls,
+  type ObjectRecord,
+  type ObjectWire,
+} from './object-wire.ts';
+import { OutboxRelay } from './outbox-relay.ts';
 import type { ObjectCounts, ObjectMethod, TypeContext } from './type-context.ts';
-import { readTimes } from './define-object.ts';
+import { readDefinition } from './define-object.ts';
 
 export interface ObjectsDeps {
   readonly placement: Placement;
@@ -27,8 +37,12 @@ export interface ObjectsDeps {
   readonly logger: Logger;
   /** Encodes and decodes the calls and records of objects. */
   readonly wire: ObjectWire;
-  /** The number of slots for a type without `slots`. Overrides the default of placement. */
-  readonly defaultSlots?: number | undefined;
+  /** Returns the number of slots for a type without `slots`, or `undefined` if the node stops first. */
+  readonly chooseSlots: (role: string) => Promise<number | undefined> | number;
+  readonly node: ObjectNode;
+  readonly createId: () => string;
+  readonly health: Pick<NodeHealth, 'addCheck'>;
+  readonly stopRequested: CancelToken;
   readonly contexts?: NodeContexts | undefined;
 }
 
@@ -48,7 +62,7 @@ export function typeToRole(name: string): string {
  * Timers and reminders are later calls of a method, and only reminders are stored. `Alarms` wakes an object for them.
  * When a slot arrives, the reminders in its records are scheduled without decoding any state. When a slot leaves, its
  * loaded objects and alarms are dropped. Timers and reminders run as ordinary calls through placement, so they run only
- * on the current owner.
+ * on the current owner. An outbox wakes its object in the same way, for `OutboxRelay`.
  */
 export class HostedType implements TypeContext {
   readonly name: string;
@@ -58,6 +72,9 @@ export class HostedType implements TypeContext {
   readonly role: PlacedRole;
   readonly timerAlarms: Alarms;
   readonly reminderAlarms: Alarms;
+  readonly outboxAlarms: Alarms;
+  readonly node: ObjectNode;
+  readonly createId: () => string;
   /** Enforces `methodMsMax` for asynchronous methods. */
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
@@ -73,20 +90,20 @@ export class HostedType implements TypeContext {
   readonly #loaded = new Map<number, Map<string, LoadedObject>>();
   #cancelSweep: CancelTimer | undefined;
 
-  constructor(
-    { name, definition }: ObjectType,
-    { placement, bus, clock, logger, wire, contexts, defaultSlots }: ObjectsDeps,
-  ) {
-    const { state, methods, reads = {}, schemas = {}, merge, copies, stored, slots = defaultSlots } = definition;
+  constructor({ name, definition }: ObjectType, slots: number, deps: ObjectsDeps) {
+    const { placement, bus, clock, logger, wire, contexts } = deps;
+    const { state, methods, reads = {}, schemas = {}, merge, copies, stored } = definition;
     // A strict object never has two owners, and is unavailable without a majority. That is the default, unless the type
     // merges without loss, or accepts the loss of its state.
     const isStrictByDefault = merge === undefined && copies !== 1 && stored !== false;
     const strict = definition.strict ?? (isStrictByDefault ? 'default' : false);
-    const { idleMs, methodMsMax } = readTimes(definition);
+    const { idleMs, methodMsMax } = readDefinition({ name, definition });
     this.name = name;
     this.clock = clock;
     this.codec = wire;
     this.contexts = contexts;
+    this.node = deps.node;
+    this.createId = deps.createId;
     this.methodMsMax = methodMsMax;
     this.#idleMs = idleMs;
     this.#placement = placement;
@@ -103,9 +120,12 @@ export class HostedType implements TypeContext {
       nowMs: () => dueNowMs(clock),
       fire: (key) => this.#fireAlarm(key, 'reminder'),
     });
+    const relay = new OutboxRelay(this, deps);
+    this.outboxAlarms = new Alarms({ clock, nowMs: () => 0, fire: (key) => relay.deliver(key) });
     let isJoined = false;
     this.role = placement.join({
-      ...withoutUndefined({ copies, stored, slots }),
+      ...withoutUndefined({ copies, stored }),
+      slots,
       strict,
       ...(copies !== 1 && { onDataNodes: 'recruited' }),
       name: typeToRole(name),
@@ -116,13 +136,13 @@ export class HostedType implements TypeContext {
       merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
       // Called when this node becomes the owner of a slot, and when it ceases to be.
       loaded: (slot) => {
-        if (isJoined) this.#scheduleReminders(slot);
+        if (isJoined) this.#scheduleStoredWork(slot);
       },
       released: (slot) => this.#dropSlot(slot),
     });
     // A lone node gets its slots before `join` returns the role that has their records.
     isJoined = true;
-    for (const slot of this.role.owned()) this.#scheduleReminders(slot);
+    for (const slot of this.role.owned()) this.#scheduleStoredWork(slot);
   }
 
   method(name: string): ObjectMethod {
@@ -142,10 +162,11 @@ export class HostedType implements TypeContext {
   }
 
   load(key: string): ObjectRecord {
-    const record = this.role.read(key);
-    if (record !== undefined) return this.codec.readRecord(record);
+    const bytes = this.role.read(key);
+    const record = bytes === undefined ? absentObject : this.codec.readRecord(bytes);
+    if (!record.isDeleted) return record;
     try {
-      return { state: this.codec.readValue(this.#createState(key)), reminders: noScheduledCalls };
+      return { ...record, state: this.codec.readValue(this.#createState(key)) };
     } catch (error) {
       this.reportBug('state', key, error);
       throw error;
@@ -210,10 +231,11 @@ export class HostedType implements TypeContext {
     if (this.loadedCount > 0) this.#scheduleSweep();
   }
 
-  #scheduleReminders(slot: number): void {
+  #scheduleStoredWork(slot: number): void {
     for (const [key, record] of this.role.records(slot)) {
-      const atMs = findReminderTime(record);
-      if (atMs !== undefined) this.reminderAlarms.set(slot, key, atMs);
+      const pending = findPendingWork(record);
+      if (pending?.reminderAtMs !== undefined) this.reminderAlarms.set(slot, key, pending.reminderAtMs);
+      if (pending?.hasOutbox === true) this.outboxAlarms.set(slot, key, 0);
     }
   }
 
@@ -225,6 +247,7 @@ export class HostedType implements TypeContext {
     this.#loaded.delete(slot);
     this.timerAlarms.clearSlot(slot);
     this.reminderAlarms.clearSlot(slot);
+    this.outboxAlarms.clearSlot(slot);
     if (this.loadedCount > 0) return;
     this.#cancelSweep?.();
     this.#cancelSweep = undefined;
@@ -246,6 +269,13 @@ export class HostedType implements TypeContext {
     }
   }
 }
+
+const absentObject: ObjectRecord = {
+  state: undefined,
+  reminders: noScheduledCalls,
+  outbox: emptyOutbox,
+  isDeleted: true,
+};
 
 /** Returns a function that creates the initial state in encoded form, so that objects never share any part of it. */
 function stateFactory(state: unknown, wire: ObjectWire): (key: string) => Uint8Array {

@@ -10,7 +10,15 @@ import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-con
 import { countConversions } from '../../io/codec/data-codec.ts';
 import type { CallResult } from '../../state/placement/api.ts';
 import { MethodRun, type RunOwner } from './method-run.ts';
-import { callKinds, noScheduledCalls, type ObjectCall, type ObjectRecord, type ScheduledCall } from './object-wire.ts';
+import {
+  callKinds,
+  emptyOutbox,
+  noScheduledCalls,
+  type ObjectCall,
+  type ObjectRecord,
+  type OutboxItem,
+  type ScheduledCall,
+} from './object-wire.ts';
 import { afterFailure, afterRun } from './planned-calls.ts';
 import type { ObjectMethod, TypeContext } from './type-context.ts';
 
@@ -38,7 +46,7 @@ interface QueuedCall {
  *   call decodes the stored record again.
  * - The object moves: `release` abandons the method, and rejects the queued calls so that they go to the next owner.
  *
- * Reminders are part of the record. Timers exist only here, so an object with timers stays loaded.
+ * Reminders and the outbox are part of the record. Timers exist only here, so an object with timers stays loaded.
  */
 export class LoadedObject implements RunOwner, ObjectRecord {
   readonly type: TypeContext;
@@ -49,11 +57,13 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   /** The scheduled calls, earliest first. */
   reminders: readonly ScheduledCall[] = noScheduledCalls;
   timers: readonly ScheduledCall[] = noScheduledCalls;
+  outbox: readonly OutboxItem[] = emptyOutbox;
+  isDeleted = false;
   /** Set by each call, and cleared by the sweep for idle objects. */
   isUsed = true;
   /** The result of the newest call, while any call is running or queued. */
   lastCall: Promise<unknown> | undefined = undefined;
-  /** False if `state` and `reminders` must be decoded from the record before the next method. */
+  /** False if the record must be decoded before the next method. */
   #isDecoded = false;
   /** The calls that wait behind an asynchronous method. Undefined while none is running. */
   #queue: QueuedCall[] | undefined = undefined;
@@ -135,14 +145,35 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     this.#load();
     if (call.kind === callKinds.reminder) return this.#runReminder();
     if (call.kind === callKinds.timer) return this.#runTimer();
+    if (call.kind === callKinds.outbox) return this.#serveOutbox(call.input);
     // The run belongs to this object, and starts from its current state and reminders.
     return this.#invoke(new MethodRun(this, this), call, remainingMs, caller);
   }
 
   #load(): void {
     if (this.#isDecoded) return;
-    ({ state: this.state, reminders: this.reminders } = this.type.load(this.key));
+    const record = this.type.load(this.key);
+    ({ state: this.state, reminders: this.reminders, outbox: this.outbox, isDeleted: this.isDeleted } = record);
     this.#isDecoded = true;
+  }
+
+  /**
+   * Removes the delivered items from the outbox. If there are none, it responds with the items, which placement holds
+   * back until they are confirmed. So nothing is delivered for a change that a failover could still undo.
+   */
+  #serveOutbox(deliveredIds: unknown): CallResult {
+    const { codec: wire } = this.type;
+    const delivered = new Set<unknown>(Array.isArray(deliveredIds) ? deliveredIds : []);
+    const storedCount = this.outbox.length;
+    this.#setOutbox(this.outbox.filter(({ id }) => !delivered.has(id)));
+    if (delivered.size === 0) return { answer: wire.writeValue(this.outbox) };
+    if (this.outbox.length === storedCount) return { answer: emptyBytes };
+    return { answer: emptyBytes, change: { value: this.#encode(this) } };
+  }
+
+  /** Returns `undefined` if nothing is left to store. */
+  #encode(record: ObjectRecord): Uint8Array | undefined {
+    return record.isDeleted && record.outbox.length === 0 ? undefined : this.type.codec.writeRecord(record);
   }
 
   /** Runs the earliest reminder if it is due. */
@@ -155,7 +186,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       return { answer: emptyBytes };
     }
     // The run starts from the list as it will be after a success: without this reminder, or with its next time.
-    const run = new MethodRun(this, { state: this.state, reminders: afterRun(this.reminders, due, nowMs) });
+    const run = new MethodRun(this, this);
+    run.reminders = afterRun(this.reminders, due, nowMs);
     run.reminder = due;
     run.isScheduled = true;
     return this.#invoke(run, this.#toCall(callKinds.reminder, due), Infinity);
@@ -199,7 +231,10 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       this.type.reportBug(name, this.key, error);
       return this.#undo(run, error);
     }
-    return isThenable(output) ? this.#awaitResult(run, name, output) : this.#commit(run, output);
+    if (isThenable(output)) return this.#awaitResult(run, name, output);
+    return run.newItems === undefined
+      ? this.#commit(run, output)
+      : this.#awaitResult(run, name, Promise.resolve(output));
   }
 
   /**
@@ -270,13 +305,14 @@ export class LoadedObject implements RunOwner, ObjectRecord {
         });
         run.abort?.abort(moved);
       };
-      output.then(
-        (value) => finish(() => this.#commit(run, value)),
-        (error: unknown) => {
-          this.type.reportBug(name, this.key, error);
-          fail(error);
-        },
-      );
+      const commit = (value: unknown): void => {
+        if (run.newItems === undefined) finish(() => this.#commit(run, value));
+        else run.checkNewItems().then(() => commit(value), fail);
+      };
+      output.then(commit, (error: unknown) => {
+        this.type.reportBug(name, this.key, error);
+        fail(error);
+      });
     });
   }
 
@@ -287,8 +323,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       const response = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
       if (run.isRead && run.reminder === undefined) return { answer: response };
       const conversions = countConversions();
-      // No record means that the object is deleted.
-      const encodedRecord = run.isDeleted ? undefined : wire.writeRecord(run);
+      if (run.isDeleted) run.reminders = run.timers = noScheduledCalls;
+      const encodedRecord = this.#encode(run);
       if (encodedRecord !== undefined) run.checkCapacity(encodedRecord);
       // Encoding converts some values to other types, which `countConversions` counts. If that has happened, decode the
       // record again, so that the next method sees the same types as it would after a move or a restart.
@@ -297,7 +333,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
           ? run.state
           : wire.readRecord(encodedRecord).state;
       this.#isDecoded = !run.isDeleted;
-      if (run.isDeleted) run.reminders = run.timers = noScheduledCalls;
+      this.isDeleted = run.isDeleted;
+      if (run.outbox !== this.outbox) this.#setOutbox(run.outbox);
       if (run.reminders !== this.reminders) this.#setReminders(run.reminders);
       if (run.timers !== this.timers) this.#setTimers(run.timers);
       return { answer: response, change: { value: encodedRecord } };
@@ -322,6 +359,11 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   #setReminders(reminders: readonly ScheduledCall[]): void {
     this.reminders = reminders;
     this.type.reminderAlarms.set(this.slot, this.key, reminders[0]?.atMs);
+  }
+
+  #setOutbox(outbox: readonly OutboxItem[]): void {
+    this.outbox = outbox;
+    this.type.outboxAlarms.set(this.slot, this.key, outbox.length > 0 ? 0 : undefined);
   }
 
   #setTimers(timers: readonly ScheduledCall[]): void {

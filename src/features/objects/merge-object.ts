@@ -3,6 +3,7 @@ import { ClusterError } from '../../base/errors.ts';
 import { topicSegment } from '../../base/topic.ts';
 import type { BusApi } from '../../cluster/bus/api.ts';
 import type { RecordSide } from '../../state/placement/api.ts';
+import { findPendingWork, type ObjectRecord, type OutboxItem } from './object-wire.ts';
 import type { TypeContext } from './type-context.ts';
 
 export interface MergeDeps {
@@ -16,7 +17,8 @@ export interface MergeDeps {
 /**
  * Resolves the conflict of a keyed object that several sides of a network partition have changed, and returns the
  * record to keep. `sides` has the encoded record of each side, newest first. Without a successful `merge` function of
- * the type, the newest state wins, and the others are published as events. Never throws.
+ * the type, the newest state wins, and the others are published as events. What any side has handed on is
+ * delivered in either case. Never throws.
  */
 export function mergeObject(deps: MergeDeps, key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
   const { type } = deps;
@@ -42,7 +44,19 @@ export function mergeObject(deps: MergeDeps, key: string, sides: readonly Record
     const records = [new Uint8Array(newest.value), new Uint8Array(value)];
     type.clock.afterTurn(() => publishConflict(deps, key, records));
   }
-  return newest.value;
+  if (!losers.some(({ value }) => findPendingWork(value)?.hasOutbox === true)) return newest.value;
+  try {
+    const outbox = joinOutboxes(sides.map(({ value }) => type.codec.readRecord(value)));
+    return type.codec.writeRecord({ ...type.codec.readRecord(newest.value), outbox }).slice();
+  } catch (error) {
+    type.logError('the outbox of the dropped state of an object is lost', key, error);
+    return newest.value;
+  }
+}
+
+/** The older sides come first, because they may have items that the newer one has already delivered. */
+function joinOutboxes(records: readonly ObjectRecord[]): readonly OutboxItem[] {
+  return [...new Map(records.toReversed().flatMap(({ outbox }) => outbox.map((item) => [item.id, item]))).values()];
 }
 
 function mergeRecords(
@@ -51,14 +65,18 @@ function mergeRecords(
   sides: readonly RecordSide[],
 ): Uint8Array {
   const records = sides.map(({ value }) => type.codec.readRecord(value));
-  const state = records.map((record) => record.state).reduce((newer, older) => merge(newer, older));
-  if (state === undefined) throw new ClusterError('invalid-value', 'merge must return the state that stays');
+  const states = records.filter((record) => !record.isDeleted).map((record) => record.state);
+  const isDeleted = states.length === 0;
+  const state = isDeleted ? undefined : states.reduce((newer, older) => merge(newer, older));
+  if (state === undefined && !isDeleted) {
+    throw new ClusterError('invalid-value', 'merge must return the state that stays');
+  }
   // Keep the reminders of all sides. For equal names the newest side wins, because it is inserted last.
   const byName = new Map(
     records.toReversed().flatMap(({ reminders }) => reminders.map((one) => [one.name, one] as const)),
   );
   const reminders = [...byName.values()].toSorted((left, right) => left.atMs - right.atMs);
-  const merged = type.codec.writeRecord({ state, reminders }).slice();
+  const merged = type.codec.writeRecord({ state, reminders, outbox: joinOutboxes(records), isDeleted }).slice();
   type.counts.merged += 1;
   return merged;
 }

@@ -1,6 +1,8 @@
 import { ClusterError } from '../../base/errors.ts';
-import type { KeyedObject, ObjectSchedule } from './api.ts';
-import type { ObjectRecord, ScheduledCall } from './object-wire.ts';
+import type { JobContract } from '../jobs/api.ts';
+import type { KeyedObject, ObjectJobStart, ObjectNode, ObjectSchedule } from './api.ts';
+import type { ObjectRecord, OutboxItem, ScheduledCall } from './object-wire.ts';
+import { createAppendItem, createJobItem } from './outbox.ts';
 import { createScheduledCall, withCall, withoutCall } from './planned-calls.ts';
 import type { TypeContext } from './type-context.ts';
 
@@ -15,7 +17,7 @@ export interface RunOwner {
 
 /**
  * One run of a method of a keyed object. This is the `object` that the user's method gets as its first argument. It
- * collects the method's changes to the state, the reminders and the timers, and `LoadedObject` commits or discards them
+ * collects the method's changes to the state, the reminders, the timers and the outbox, and `LoadedObject` commits or discards them
  * when the method ends. Timers and reminders are scheduled calls of a method. Only reminders are stored, together with
  * the state, in the object's record.
  *
@@ -26,6 +28,9 @@ export class MethodRun implements KeyedObject<unknown> {
   state: unknown;
   reminders: readonly ScheduledCall[];
   timers: readonly ScheduledCall[];
+  outbox: readonly OutboxItem[];
+  /** What the method has handed on and `checkNewItems` has not yet moved to `outbox`. A schema may be asynchronous. */
+  newItems: Promise<OutboxItem>[] | undefined = undefined;
   /** True for a method that may not change its object. */
   isRead = false;
   isDeleted = false;
@@ -42,11 +47,16 @@ export class MethodRun implements KeyedObject<unknown> {
   reminder: ScheduledCall | undefined = undefined;
   readonly #owner: RunOwner;
 
-  constructor(owner: RunOwner, record: ObjectRecord) {
+  constructor(owner: RunOwner, record: Omit<ObjectRecord, 'isDeleted'>) {
     this.#owner = owner;
     this.state = record.state;
     this.reminders = record.reminders;
+    this.outbox = record.outbox;
     this.timers = owner.timers;
+  }
+
+  get node(): ObjectNode {
+    return this.#owner.type.node;
   }
 
   get key(): string {
@@ -66,14 +76,52 @@ export class MethodRun implements KeyedObject<unknown> {
   }
 
   async save(): Promise<void> {
-    const { codec: wire, role, reminderAlarms } = this.#checkWritable();
+    if (this.newItems !== undefined) await this.checkNewItems();
+    const { codec: wire, role, reminderAlarms, outboxAlarms } = this.#checkWritable();
     // If a reminder has started this run, `this.reminders` already treats it as done. But the method can still fail
     // after this save, so the stored record must keep the reminder as due.
     const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
-    const record = wire.writeRecord({ state: this.state, reminders });
+    const record = wire.writeRecord({ state: this.state, reminders, outbox: this.outbox, isDeleted: false });
     this.checkCapacity(record);
     reminderAlarms.set(this.#owner.slot, this.key, reminders[0]?.atMs);
+    if (this.outbox.length > 0) outboxAlarms.set(this.#owner.slot, this.key, 0);
     await role.write(this.key, record);
+  }
+
+  append(stream: string, ...parts: readonly unknown[]): void {
+    this.#addItem(createAppendItem(this.#checkCapacityOfOutbox(), this.key, stream, parts));
+  }
+
+  startJob(job: string | JobContract, run: ObjectJobStart = {}): string {
+    const type = this.#checkCapacityOfOutbox();
+    const { id = type.createId() } = run;
+    this.#addItem(createJobItem(type, job, { ...run, id }));
+    return id;
+  }
+
+  /** Moves the new items to the outbox. If one is invalid, this rejects, now and at the end of the method. */
+  async checkNewItems(): Promise<void> {
+    const { newItems = [] } = this;
+    let checked: readonly OutboxItem[] = [];
+    // The method may add more meanwhile.
+    while (checked.length < newItems.length) checked = await Promise.all(newItems);
+    // A concurrent `save` may have moved them.
+    if (this.newItems !== newItems) return;
+    this.outbox = [...this.outbox, ...checked];
+    this.newItems = undefined;
+  }
+
+  #checkCapacityOfOutbox(): TypeContext {
+    const type = this.#checkWritable();
+    if (this.outbox.length + (this.newItems?.length ?? 0) < outboxMax) return type;
+    const message = `${outboxMax} records and runs of ${type.name} ${this.key} wait for their streams and jobs`;
+    throw new ClusterError('overloaded', message);
+  }
+
+  #addItem(item: Promise<OutboxItem>): void {
+    // `checkNewItems` reports the error, unless the method has failed by then for another reason.
+    item.catch(() => undefined);
+    (this.newItems ??= []).push(item);
   }
 
   /** Throws `disk-full` if the record would grow while the state store is full. */
@@ -126,3 +174,6 @@ export class MethodRun implements KeyedObject<unknown> {
     if (this.isOver) throw new ClusterError('stopped', `this call of ${this.#owner.type.name} ${this.key} has ended`);
   }
 }
+
+/** Maximum number of items in an outbox. A method that adds another fails with `overloaded`. */
+const outboxMax = 1000;

@@ -3,7 +3,7 @@ import { AbortListener } from '../../base/abort-listener.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import { type ErrorOrigin, toReceivedError } from '../../base/error-body.ts';
 import { ClusterError, withoutCode } from '../../base/errors.ts';
-import { checkFlag, checkNumber, checkOptionNames } from '../../base/option-checks.ts';
+import { endsInTime } from '../../base/time/waiting.ts';
 import type { ObjectCallOptions, ObjectType } from './api.ts';
 import { findMissingMethod } from '../../state/placement/api/missing-method.ts';
 import type { KeyCall, KeyPlacement } from '../../state/placement/api.ts';
@@ -11,7 +11,7 @@ import { checkTypeName } from './define-object.ts';
 import { HostedType, type ObjectsDeps, typeToRole } from './hosted-type.ts';
 import { withCaller } from './local-caller.ts';
 import { callKinds } from './object-wire.ts';
-import { findGivenMs } from '../../config/given-time.ts';
+import { objectCallOptions } from './options.ts';
 
 /** Identifies one object in the cluster. */
 export interface ObjectAddress {
@@ -26,6 +26,8 @@ export interface ObjectAddress {
  */
 export class NodeObjects {
   readonly types: Map<string, HostedType> = new Map();
+  /** The names of `types`, and of the types whose number of slots is still being looked up. */
+  readonly #defined = new Set<string>();
   readonly #deps: ObjectsDeps;
   /** A cache of the role names by type name. */
   readonly #roles = new Map<string, string>();
@@ -36,11 +38,32 @@ export class NodeObjects {
     this.#origin = origin;
   }
 
-  define(type: ObjectType): void {
-    if (this.types.has(type.name)) {
-      throw new ClusterError('in-use', `this node has defined the object type ${type.name} already`);
+  /**
+   * Hosts a type. If its number of slots cannot be looked up now, this resolves anyway, and the type follows later: the
+   * program may be about to start the very nodes that know the number.
+   */
+  async define(type: ObjectType): Promise<void> {
+    const { name } = type;
+    if (this.#defined.has(name)) {
+      throw new ClusterError('in-use', `this node has defined the object type ${name} already`);
     }
-    this.types.set(type.name, new HostedType(type, this.#deps));
+    const hosting = this.#host(type);
+    if (await endsInTime(this.#deps.clock, slotLookupWaitMs, hosting)) return;
+    hosting.catch((error: unknown) =>
+      this.#deps.logger.error('this node cannot host an object type', { type: name, error }),
+    );
+  }
+
+  async #host(type: ObjectType): Promise<void> {
+    const { name, definition } = type;
+    this.#defined.add(name);
+    try {
+      const slots = definition.slots ?? (await this.#deps.chooseSlots(typeToRole(name)));
+      if (slots !== undefined) this.types.set(name, new HostedType(type, slots, this.#deps));
+    } catch (error) {
+      this.#defined.delete(name);
+      throw error;
+    }
   }
 
   call(
@@ -95,13 +118,10 @@ export class NodeObjects {
   }
 
   #callWith({ role, key, body }: KeyCall, options: ObjectCallOptions): Promise<Uint8Array> {
-    checkOptionNames(options, optionNames, 'a call, which takes one input and then options,');
-    const { repeat = false } = options;
-    const requestedMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
-    checkNumber('timeoutMs', requestedMs, 1, 0x7fff_ffff);
-    checkFlag('repeat', repeat);
+    const chosen = objectCallOptions.read('a call, which takes one input and then options,', options);
+    const { timeoutMs: requestedMs, repeat } = chosen;
     const { contexts } = this.#deps;
-    const signal = contexts?.joinSignal(options.signal) ?? options.signal;
+    const signal = contexts?.joinSignal(chosen.signal) ?? chosen.signal;
     const timeoutMs = contexts?.limitMs(requestedMs) ?? requestedMs;
     if (timeoutMs === 0) throw new ClusterError('deadline-exceeded', `no time is left to call ${role}`, { ran: false });
     const request = { role, key, body, ordered: true, timeoutMs, repeat };
@@ -144,6 +164,7 @@ function rejectAtCaller(title: string, error: unknown): Promise<never> {
   return rejectAt(`${title} (call of an object)`, error);
 }
 
-const optionNames = new Set(['timeout', 'timeoutMs', 'repeat', 'signal']);
 /** Maximum number of cached role names. Type names may come from untrusted input. */
 const rolesMax = 1024;
+/** How long `define` waits for the number of slots. A cluster that is complete has it within milliseconds. */
+const slotLookupWaitMs = 1000;

@@ -12,5 +12,7 @@ export interface ObjectInfo extends KeyPlacement {
   readonly stored?: {
     readonly bytes: number;
     readonly reminders: readonly { readonly name: string; readonly atMs: number; readonly failures: number }[];
+    /** The appends and starts of jobs that are not delivered yet, if there are any. */
+    readonly outbox?: number;
   };
 }

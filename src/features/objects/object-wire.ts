@@ -11,8 +11,10 @@
  * reminder     text name, text method, varints atMs, everyMs, failures, block with the input as a value
  * ```
  *
- * A reminder can have `meta`, the metadata of the request that has set it, for which this layout has no field. So the
- * `meta` of all reminders is stored as the input of one extra reminder, which has no method and is never due.
+ * What this layout has no field for follows the program's reminders, as extra reminders that are never due:
+ * - each item of the outbox, with its id as the name and the method `then`, which no type can have;
+ * - a mark with the method `then` and no name, if the object is deleted and the record exists only for its outbox;
+ * - one without a method, whose input is the `meta` of all reminders: the metadata of the requests that have set them.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.ts';
@@ -20,10 +22,13 @@ import { metaHeader, type StringMap, toStringMap } from '../../cluster/rpc/conte
 import { ClusterError } from '../../base/errors.ts';
 import { RepeatedStringReader } from '../../base/repeated-string-reader.ts';
 import type { Codec } from '../../io/codec/api.ts';
-import { methodLengthMax } from './define-object.ts';
+import { methodLengthMax } from './options.ts';
 
-/** The kinds of calls. `reminder` and `timer` run the object's earliest reminder or timer, if it is due. */
-export const callKinds = { method: 0, reminder: 1, timer: 2 } as const;
+/**
+ * The kinds of calls. `reminder` and `timer` run the object's earliest reminder or timer, if it is due. `outbox` removes
+ * the items whose ids are its input from the outbox. Without any, it responds with the items.
+ */
+export const callKinds = { method: 0, reminder: 1, timer: 2, outbox: 4 } as const;
 
 /** A call to an object. */
 export interface ObjectCall {
@@ -50,12 +55,25 @@ export interface ScheduledCall {
   readonly meta?: StringMap;
 }
 
+/** An append or a start of a job that is stored with the object until it is delivered. `outbox.ts` encodes it. */
+export interface OutboxItem {
+  readonly id: string;
+  readonly work: Uint8Array;
+}
+
 /** The stored data of an object. */
 export interface ObjectRecord {
   readonly state: unknown;
   /** Sorted by time, earliest first. */
   readonly reminders: readonly ScheduledCall[];
+  /** Oldest first. */
+  readonly outbox: readonly OutboxItem[];
+  /** True if the object has no state any more, and the record exists only until its outbox is delivered. */
+  readonly isDeleted: boolean;
 }
+
+/** The shared empty outbox. */
+export const emptyOutbox: readonly OutboxItem[] = [];
 
 /** The shared empty list of timers or reminders. */
 export const noScheduledCalls: readonly ScheduledCall[] = [];
@@ -109,10 +127,9 @@ export class ObjectWire {
   readonly readValue = (bytes: Uint8Array): unknown => this.#readValue(new ByteReader(bytes));
 
   /** Encodes a record. Throws `too-large` as well as `invalid-value`. */
-  writeRecord({ state, reminders: programReminders }: ObjectRecord): Uint8Array {
-    const reminders = programReminders.some(hasMeta)
-      ? [...programReminders, this.#toMetaReminder(programReminders)]
-      : programReminders;
+  writeRecord(object: ObjectRecord): Uint8Array {
+    const state = object.isDeleted ? undefined : object.state;
+    const reminders = this.#withExtraReminders(object);
     const encoded = this.#encode(state);
     const writer = this.#pool.begin(encoded.length + spareBytes);
     writer.u8(recordFormat);
@@ -139,15 +156,25 @@ export class ObjectWire {
     if (format !== recordFormat) {
       throw new ClusterError('incompatible', `the object has format ${format}: use a newer release`);
     }
-    const count = reader.varint();
-    const reminders: ScheduledCall[] = [];
-    while (reminders.length < count && reader.ok) reminders.push(readReminder(reader));
-    return { reminders: count === 0 ? noScheduledCalls : this.#withMeta(reminders), state: this.#readValue(reader) };
+    const reminders = readReminders(reader);
+    const state = this.#readValue(reader);
+    if (reminders.length === 0) return { state, reminders: noScheduledCalls, outbox: emptyOutbox, isDeleted: false };
+    const extras = reminders.filter(isOfOutbox);
+    return {
+      state,
+      reminders: this.#withMeta(reminders.filter((one) => !isOfOutbox(one))),
+      outbox: extras.filter(({ name }) => name !== '').map(({ name, input }) => ({ id: name, work: input })),
+      isDeleted: extras.some(({ name }) => name === ''),
+    };
   }
 
-  #toMetaReminder(reminders: readonly ScheduledCall[]): ScheduledCall {
-    const input = this.writeValue(reminders.filter(hasMeta).map(({ name, atMs, meta }) => [name, atMs, meta]));
-    return { name: metaHeader, method: '', atMs: neverMs, everyMs: 0, failures: 0, input };
+  #withExtraReminders({ reminders, outbox, isDeleted }: ObjectRecord): readonly ScheduledCall[] {
+    if (outbox.length === 0 && !reminders.some(hasMeta)) return reminders;
+    const all = [...reminders, ...outbox.map(({ id, work }) => toExtraReminder(id, outboxMethod, work))];
+    if (isDeleted) all.push(toExtraReminder('', outboxMethod, emptyBytes));
+    const metas = reminders.filter(hasMeta).map(({ name, atMs, meta }) => [name, atMs, meta]);
+    if (metas.length > 0) all.push(toExtraReminder(metaHeader, '', this.writeValue(metas)));
+    return all;
   }
 
   /**
@@ -193,13 +220,35 @@ export class ObjectWire {
   }
 }
 
-/** The wall-clock time of the earliest reminder in a record. It does not decode the state. */
-export function findReminderTime(record: Uint8Array): number | undefined {
+/**
+ * What an idle object must be woken for: the wall-clock time of its earliest reminder, and its outbox. Returns
+ * `undefined` if it has neither. It does not decode the state.
+ */
+export function findPendingWork(
+  record: Uint8Array,
+): { readonly reminderAtMs: number | undefined; readonly hasOutbox: boolean } | undefined {
   // The second byte is the number of reminders.
   if (record[0] !== recordFormat || record[1] === 0) return undefined;
   const reader = new ByteReader(record, 1);
-  reader.varint();
-  return readReminder(reader).atMs;
+  const reminders = readReminders(reader);
+  const [first] = reminders;
+  return { reminderAtMs: first && !isOfOutbox(first) ? first.atMs : undefined, hasOutbox: reminders.some(isOfOutbox) };
+}
+
+function readReminders(reader: ByteReader): readonly ScheduledCall[] {
+  const count = reader.varint();
+  if (count === 0) return noScheduledCalls;
+  const reminders: ScheduledCall[] = [];
+  while (reminders.length < count && reader.ok) reminders.push(readReminder(reader));
+  return reminders;
+}
+
+function toExtraReminder(name: string, method: string, input: Uint8Array): ScheduledCall {
+  return { name, method, atMs: neverMs, everyMs: 0, failures: 0, input };
+}
+
+function isOfOutbox({ method }: ScheduledCall): boolean {
+  return method === outboxMethod;
 }
 
 function readReminder(reader: ByteReader): ScheduledCall {
@@ -222,6 +271,7 @@ function isVarint(value: unknown): value is number {
 }
 
 const withHeadersKind = 3;
+const outboxMethod = 'then';
 const recordFormat = 1;
 /** The start of the year 9999, which is later than any reminder of a program. */
 const neverMs = 253_370_764_800_000;

@@ -3,12 +3,11 @@
  * lists, sorted by time. Each change creates a new list, so that it can be undone if the method fails.
  */
 import { ClusterError } from '../../base/errors.ts';
-import { checkNumber, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { optionError } from '../../base/option-checks.ts';
 import { retryDelayMs } from '../../base/time/backoff.ts';
 import type { ObjectSchedule } from './api.ts';
-import { methodLengthMax } from './define-object.ts';
 import type { ObjectWire, ScheduledCall } from './object-wire.ts';
-import { findGivenMs } from '../../config/given-time.ts';
+import { scheduleOptions } from './options.ts';
 
 /** Validates a schedule, and creates its timer or reminder. Throws `invalid-options` or `invalid-value`. */
 export function createScheduledCall(
@@ -17,24 +16,20 @@ export function createScheduledCall(
   nowMs: number,
   wire: ObjectWire,
 ): ScheduledCall {
-  checkOptionNames(schedule, scheduleNames, 'a timer or reminder');
-  const { name = method } = schedule;
-  const everyMs = findGivenMs('every', schedule.every, schedule.everyMs);
-  const afterMs = findGivenMs('after', schedule.after, schedule.afterMs) ?? everyMs;
-  if (afterMs === undefined) throw optionError('afterMs', 'give after, every or both', afterMs);
-  if (everyMs !== undefined) checkNumber('everyMs', everyMs, 10, centuryMs);
-  // A negative delay is due immediately, so that a program may pass `deadline - Date.now()`.
-  checkNumber('afterMs', afterMs, -centuryMs, centuryMs);
-  if (typeof name !== 'string' || name.length > methodLengthMax) {
-    throw optionError('name', `give a string of at most ${methodLengthMax} characters`, name);
-  }
-  const input = wire.writeValue(schedule.input).slice();
+  const {
+    name = method,
+    everyMs,
+    afterMs = everyMs,
+    input: value,
+  } = scheduleOptions.read('a timer or reminder', schedule);
+  if (afterMs === undefined) throw optionError('after', 'give after, every or both', afterMs);
+  const input = wire.writeValue(value).slice();
   return {
     name,
     method,
     input,
     atMs: Math.ceil(nowMs + Math.max(0, afterMs)),
-    everyMs: Math.ceil(everyMs ?? 0),
+    everyMs: everyMs ?? 0,
     failures: 0,
   };
 }
@@ -80,6 +75,4 @@ export function afterFailure(
   return withCall(calls, { ...call, atMs, failures: call.failures + 1 });
 }
 
-const scheduleNames = new Set(['after', 'every', 'afterMs', 'everyMs', 'input', 'name']);
-const centuryMs = 100 * 365 * 86_400_000;
 const scheduledCallsMax = 1000;

@@ -7,7 +7,9 @@ import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-me
 import type { ObjectInfo, TypeInfo } from './object-info.ts';
 import { objectsContract } from './operations.ts';
 import type { FeatureHost } from '../../host/feature.ts';
-import { placementOf } from '../../state/placement/feature.ts';
+import { placement as placementFeature, placementOf } from '../../state/placement/feature.ts';
+import { healthOf } from '../../host/node-health.ts';
+import { objectNodeOf } from './api/object-node.ts';
 import { objectMetrics } from './object-metrics.ts';
 
 /** The keyed objects of a running node. */
@@ -26,6 +28,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
   const { parts, bus, rpc } = host;
   const { clock, logger } = parts;
   const placement = await placementOf(host);
+  const running = await host.use(placementFeature);
   const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }, logger));
   const origin = { node: host.name, exposeStacks: host.options.exposeStacks };
   const { contexts } = host.clusterParts;
@@ -37,7 +40,11 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
       logger,
       wire,
       contexts,
-      defaultSlots: host.environment.objectSlots,
+      chooseSlots: (role) => host.environment.objectSlots ?? running.chooseSlots(role),
+      node: objectNodeOf(host),
+      createId: () => host.environment.secrets.randomBytes(16).toHex(),
+      health: healthOf(host),
+      stopRequested: host.stopRequested,
     },
     origin,
   );
@@ -76,10 +83,12 @@ function describeObject(objects: NodeObjects, address: ObjectAddress): ObjectInf
   const type = objects.types.get(address.type);
   const record = type?.role.owns(address.key) === true ? type.role.read(address.key) : undefined;
   if (type === undefined || record === undefined) return placed;
-  const reminders = type.codec
-    .readRecord(record)
-    .reminders.map(({ name, atMs, failures }) => ({ name, atMs, failures }));
-  return { ...placed, stored: { bytes: record.length, reminders } };
+  const { reminders: stored, outbox } = type.codec.readRecord(record);
+  const reminders = stored.map(({ name, atMs, failures }) => ({ name, atMs, failures }));
+  return {
+    ...placed,
+    stored: { bytes: record.length, reminders, ...(outbox.length > 0 && { outbox: outbox.length }) },
+  };
 }
 
 function readMetrics({ types }: NodeObjects): readonly CounterReading[] {

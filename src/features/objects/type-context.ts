@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { TimerWheel } from '../../base/time/timer-wheel.ts';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.ts';
-import type { KeyedObject } from './api.ts';
+import type { KeyedObject, ObjectNode } from './api.ts';
 import type { PlacedRole } from '../../state/placement/api.ts';
 import type { Alarms } from './alarms.ts';
 import type { ObjectRecord, ObjectWire } from './object-wire.ts';
@@ -35,6 +35,11 @@ export interface TypeContext {
   readonly timerAlarms: Alarms;
   /** Wakes each object when its next reminder, a stored timer, is due. */
   readonly reminderAlarms: Alarms;
+  /** Wakes each object whose outbox is not empty. */
+  readonly outboxAlarms: Alarms;
+  readonly node: ObjectNode;
+  /** Returns a new id for an item of an outbox. */
+  readonly createId: () => string;
   /** Enforces `methodMsMax` for asynchronous methods. */
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;

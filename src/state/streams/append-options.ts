@@ -30,7 +30,7 @@ export const publishAtOptions = methodOptions(publishAtShape);
 /** Options of `publishAt`. */
 export interface LaterOptions extends Given<typeof publishAtOptions> {}
 
-const appendOptions = methodOptions({
+export const appendOptions = methodOptions({
   /** The topic of the record, which readers see and can select by. @defaultValue `/stream/` and the stream's name */
   topic: code<string>('a string, such as /orders/new', (value) => typeof value === 'string'),
   /**

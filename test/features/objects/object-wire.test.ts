@@ -3,10 +3,11 @@ import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.ts';
 import { ClusterError } from '../../../src/base/errors.ts';
-import { findReminderTime, ObjectWire } from '../../../src/features/objects/object-wire.ts';
+import { findPendingWork, ObjectWire } from '../../../src/features/objects/object-wire.ts';
 import { anyCharacter } from '../../any-character.ts';
 
 const wire = new ObjectWire(createMsgpackCodec());
+const withoutOutbox = { outbox: [], isDeleted: false };
 const stored = Buffer.from(readFileSync('test/fixtures/object-format-1/order.hex', 'utf8').trim(), 'hex');
 
 describe('the encoding of keyed objects', () => {
@@ -19,16 +20,19 @@ describe('the encoding of keyed objects', () => {
       failures: 2,
       input: Uint8Array.of(1, 5),
     };
-    assert.deepEqual(wire.readRecord(stored), { state: { paid: 30 }, reminders: [reminder] });
-    assert.equal(findReminderTime(stored), reminder.atMs);
+    assert.deepEqual(wire.readRecord(stored), { ...withoutOutbox, state: { paid: 30 }, reminders: [reminder] });
+    assert.equal(findPendingWork(stored)?.reminderAtMs, reminder.atMs);
     assert.throws(() => wire.readRecord(Uint8Array.of(2, 0)), { code: 'incompatible' });
   });
 
   it('keeps the meta of a reminder in format 1, and drops it when an earlier release has replaced the reminder', () => {
     const plain = { name: 'late', method: 'pay', atMs: 5, everyMs: 0, failures: 0, input: new Uint8Array() };
     const reminder = { ...plain, meta: { tenant: 'acme' } };
-    const record = wire.writeRecord({ state: 1, reminders: [reminder] }).slice();
-    assert.deepEqual([record[0], findReminderTime(record), wire.readRecord(record).reminders], [1, 5, [reminder]]);
+    const record = wire.writeRecord({ ...withoutOutbox, state: 1, reminders: [reminder] }).slice();
+    assert.deepEqual(
+      [record[0], findPendingWork(record)?.reminderAtMs, wire.readRecord(record).reminders],
+      [1, 5, [reminder]],
+    );
     record[record.indexOf(5)] = 6;
     assert.deepEqual(wire.readRecord(record).reminders, [{ ...plain, atMs: 6 }]);
   });
@@ -57,7 +61,7 @@ describe('the encoding of keyed objects', () => {
     await fc.assert(
       fc.property(fc.nat(stored.length), fc.uint8Array(), (at, tail) => {
         const bytes = Buffer.concat([stored.subarray(0, at), tail]);
-        findReminderTime(bytes);
+        findPendingWork(bytes);
         try {
           wire.readRecord(bytes);
         } catch (error) {

@@ -32,6 +32,7 @@ export function objectToLines({ slot, owner, copy, ranked, state, stored }: Obje
     `copy      ${copy ?? 'none'}`,
     `why       the key is in slot ${slot}, which prefers the nodes ${ranked.join(', ')}; ${reasons[state]}`,
     `stored    ${owner === undefined ? 'unknown' : size}`,
+    ...(stored?.outbox === undefined ? [] : [`outbox    ${stored.outbox} not delivered yet`]),
     ...(stored?.reminders ?? []).map(
       ({ name, atMs, failures }) =>
         `reminder  ${name} at ${timeToText(atMs)}${failures > 0 ? `, failures: ${failures}` : ''}`,

@@ -1,5 +1,11 @@
-import { type AppendOptions, checkAppendOptions, checkWritable } from '../append-options.ts';
+import { methodOptions } from '../../../config/method-options.ts';
+import { type AppendOptions, appendOptions, checkAppendOptions, checkWritable } from '../append-options.ts';
 import { checkStreamName } from '../definition.ts';
+
+const { topic, key, id, headers } = appendOptions.shape;
+
+/** The options of an append that happens later, when nobody waits for its result. */
+export const deferredAppendOptions = methodOptions({ topic, key, id, headers });
 
 /**
  * Throws what `append` would for this stream name and these options, for a caller that appends later. It cannot know

@@ -1,0 +1,1 @@
+export type { ClusterConfig } from '../node-resources.ts';
