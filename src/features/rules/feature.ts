@@ -12,7 +12,7 @@ import { edge } from '../edge/feature.ts';
 import { history } from '../history/feature.ts';
 import { shared } from '../shared/feature.ts';
 
-/** Rules in YAML. They come from `startRules` or from resources. */
+/** Rules. They come from `startRules` or from resources. */
 export const rules = defineFeature({
   name: 'rules',
   uses: [sinks, resources, placement, streams, shared, devices, edge, broker, bridges, history],

@@ -2,10 +2,14 @@ import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { ClusterError, readField } from '../../base/errors.ts';
-import { boolean, callback, code, count, fields, list, map, text } from '../../config/kinds.ts';
-import { read as readFields } from '../../config/read.ts';
+import { onAbort } from '../../base/abort-listener.ts';
+import { isRecord } from '../../config/field-errors.ts';
+import type { Given } from '../../config/field.ts';
+import { boolean, callback, code, count, either, list, map, text } from '../../config/kinds.ts';
+import { methodOptions, readArgument, signal } from '../../config/method-options.ts';
 import { decodeTextFile } from '../../config/text-file.ts';
-import type { RuleExtensions } from './api.ts';
+import type { RuleExtensions, RuleStep } from './api.ts';
+import type { InlineRule } from './options.ts';
 import type { RuleReplay } from './cluster/rule-results.ts';
 import type { RuleSource } from './rule-compiler.ts';
 import type { RuleFault } from './rule-file-error.ts';
@@ -17,21 +21,33 @@ import { checkRunning } from '../../host/running-node.ts';
 import { toBuiltInNode } from '../../host/host-of.ts';
 
 /** How rules run, and what a program adds to their language. */
-export interface RuleOptions extends RuleRunnerOptions, RuleExtensions {}
+export interface RuleOptions extends RuleRunnerOptions, RuleExtensions {
+  /** Stops the rules, as `stop` does. */
+  readonly signal?: AbortSignal | undefined;
+}
 
 const isStep = (step: unknown): boolean => ['read', 'compile'].every((name) => readField(step, name) !== undefined);
-const optionFields = fields({
+const startOptions = methodOptions({
   ...runnerFields.shape,
   steps: map(code('a rule step with read and compile', isStep)),
   functions: map(callback()),
   expressionStepsMax: count({ min: 100_000 }),
+  signal: signal(),
 });
-const replayFields = fields({ commands: boolean({ defaultValue: false }) });
-const resumeFields = fields({ discard: boolean({ defaultValue: false }) });
-const filesField = list(text(), { expected: "an array of strings, such as ['cool.yaml']" });
+const replayOptions = methodOptions({
+  /** Also replays the letters that send a command, however old they are. @defaultValue false */
+  commands: boolean({ defaultValue: false }),
+});
+const resumeOptions = methodOptions({
+  /** Deletes the events that wait for the rule, also if it is stuck or full. @defaultValue false */
+  discard: boolean({ defaultValue: false }),
+});
+const rulesField = list(either([text(), code<object>('a rule as an object', isRecord)]), {
+  expected: "an array of paths or rules, such as ['cool.yaml']",
+});
 
 /** Rules that run at one node, together with the other nodes that loaded the same files. */
-export interface NodeRules {
+export interface NodeRules extends AsyncDisposable {
   readonly names: readonly string[];
   /** Counters and the last error of each rule at this node. */
   stats(): readonly RuleStats[];
@@ -43,34 +59,51 @@ export interface NodeRules {
 }
 
 /**
- * Reads rule files and starts their rules on a running node. Rejects with `invalid-options` and the file, line and
- * column of every error. In that case no rule starts.
+ * Starts rules on a running node. Each item is the path of a rule file, or a rule as an object. Rejects with
+ * `invalid-options` and the place of every error. In that case no rule starts.
+ *
+ * @example
+ * await startRules(node, [{ name: 'hot', from: '/temperature/{room}', where: 'value > 30', to: '/hot/{room}' }]);
  */
-export async function startRules(
+export async function startRules<Custom extends string = never>(
   node: HostNode,
-  files: readonly string[],
-  options: RuleOptions = {},
+  sources: readonly (string | InlineRule<NoInfer<Custom>>)[],
+  options: RuleOptions & { readonly steps?: Readonly<Record<Custom, RuleStep>> | undefined } = {},
 ): Promise<NodeRules> {
   checkRunning(node);
-  readFields(optionFields, options, { ownerName: 'startRules' });
+  const { signal: stopSignal } = startOptions.read('startRules', options);
   const { parts } = node;
   const [rules, { startRunner }] = await Promise.all([
-    compileFiles(files, node, options, (warning) =>
+    compileSources(sources, node, options, (warning) =>
       parts.logger.warn('a rule file has a doubtful text', { doubt: warning }),
     ),
     import('./cluster/node-runners.ts'),
   ]);
   // The node may have stopped while the files were read, or while the rules started.
   checkRunning(node);
+  if (stopSignal?.aborted === true) throw new ClusterError('cancelled', 'the signal of startRules is aborted');
   const started = await startRunner(toBuiltInNode(node), rules, options);
   if (node.state !== 'running') await started.stop();
   checkRunning(node);
+  let unlisten: (() => void) | undefined;
   const stop = (): Promise<void> => {
     removeStopHook();
+    unlisten?.();
     return started.stop(node.state === 'running' ? 'ended' : undefined);
   };
   const removeStopHook = parts.onStop('rules', stop);
-  return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
+  if (stopSignal !== undefined) {
+    unlisten = onAbort(
+      stopSignal,
+      () => void stop().catch((error: unknown) => parts.logger.error('the rules did not stop', { error })),
+    );
+  }
+  return {
+    names: rules.map((rule) => rule.name),
+    stats: () => started.runner.stats(),
+    stop,
+    [Symbol.asyncDispose]: stop,
+  };
 }
 
 /**
@@ -80,13 +113,10 @@ export async function startRules(
 export async function replayRule(
   node: HostNode,
   name: string,
-  options: {
-    /** Also replays the letters that send a command, however old they are. @defaultValue false */
-    readonly commands?: boolean;
-  } = {},
+  options?: Given<typeof replayOptions>,
 ): Promise<RuleReplay> {
   checkRunning(node);
-  const { commands } = readFields(replayFields, options, { ownerName: 'replayRule' });
+  const { commands } = replayOptions.read('replayRule', options);
   const { replayInCluster } = await import('./cluster/rule-service.ts');
   return replayInCluster(toBuiltInNode(node), name, commands);
 }
@@ -100,15 +130,8 @@ export async function pauseRule(node: HostNode, name: string): Promise<void> {
 }
 
 /** Resumes a paused rule, which then catches up with its backlog. Rejects like `pauseRule`. */
-export async function resumeRule(
-  node: HostNode,
-  name: string,
-  options: {
-    /** Deletes the events that wait for the rule, also if it is stuck or full. @defaultValue false */
-    readonly discard?: boolean;
-  } = {},
-): Promise<void> {
-  const { discard } = readFields(resumeFields, options, { ownerName: 'resumeRule' });
+export async function resumeRule(node: HostNode, name: string, options?: Given<typeof resumeOptions>): Promise<void> {
+  const { discard } = resumeOptions.read('resumeRule', options);
   await setPaused(node, { name, paused: false, discard });
 }
 
@@ -131,26 +154,27 @@ export async function checkRules(
   extensions: RuleExtensions = {},
   warn?: (warning: string) => void,
 ): Promise<void> {
-  const rules = files.length === 0 ? [] : await compileFiles(files, node, extensions);
+  const rules = files.length === 0 ? [] : await compileSources(files, node, extensions);
   for (const rule of rules) for (const warning of rule.findWarnings()) warn?.(`${rule.file}: ${warning}`);
 }
 
-async function compileFiles(
-  files: readonly string[],
+async function compileSources(
+  given: readonly (string | object)[],
   node: Pick<HostNode, 'parts'>,
   extensions: RuleExtensions,
   warn?: (warning: string) => void,
 ): Promise<readonly CompiledRule[]> {
-  readFields(filesField, files, { ownerName: 'startRules', path: ['files'] });
+  readArgument('rules', rulesField, given);
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
-  const [{ compileRules }, { combineRuleFileErrors }, { findYamlWarnings }] = await Promise.all([
+  const [{ compileRules }, { combineRuleFileErrors }, { findYamlWarnings }, inline] = await Promise.all([
     import('./rule-compiler.ts'),
     import('./rule-file-error.ts'),
     import('../../config/yaml-warnings.ts'),
+    import('./inline-rule.ts'),
   ]);
   const sources: RuleSource[] = [];
   const errors: RuleFault[] = [];
-  for (const file of files) {
+  for (const file of given.filter((source) => typeof source === 'string')) {
     const decoded = decodeTextFile(await readBytes(file));
     const tools = {
       readFile: (name: string) => readSiblingFile(file, name),
@@ -167,11 +191,23 @@ async function compileFiles(
       });
     }
   }
-  const compiled = compileRules(sources, node.parts.clock, {
+  const inlineSources = given
+    .filter((source) => typeof source !== 'string')
+    .map((rule) => inline.inlineRuleToSource(rule))
+    .map(({ file, text: yaml }) => ({
+      file,
+      text: yaml,
+      readFile: (name: string) => readSiblingFile('.', name),
+      warn: (warning: string) => warn?.(`${file}: ${warning}`),
+    }));
+  const compiled = compileRules([...sources, ...inlineSources], node.parts.clock, {
     ...extensions,
     findModel: (product) => productsOf(node).find(product)?.model,
   });
-  if (compiled.kind === 'faulty') errors.push(...compiled.faults);
+  for (const error of compiled.kind === 'faulty' ? compiled.faults : []) {
+    const source = inlineSources.findLast(({ file }) => file === error.file);
+    errors.push(source === undefined ? error : inline.withFieldPath(error, source));
+  }
   if (compiled.kind === 'faulty' || errors.length > 0) throw combineRuleFileErrors(errors);
   if (warn !== undefined) for (const warning of sources.flatMap(findYamlWarnings)) warn(warning);
   return compiled.rules;

@@ -4,16 +4,21 @@
  * kept per key, which is the result of `each`, such as the id of a device. `RuleReader` validates rules against these
  * declarations, and the reference manual is generated from their comments.
  */
-import type { Field } from '../../config/field.ts';
+import type { Field, Given } from '../../config/field.ts';
 import { boolean, choice, count, duration, either, fields, having, lazy, list, map, text } from '../../config/kinds.ts';
 import { orNoLimit } from '../../config/no-limit.ts';
 import { retry } from '../../config/retry-field.ts';
+import type { Duration } from '../../config/units.ts';
 import { alarmSeverities } from './api/rule-state.ts';
 import { condition, expression, required, secret, template, topic, value, wait } from './fields/rule-kinds.ts';
 import { aggregateKinds } from './machine/aggregates.ts';
 import { totalKinds } from './machine/rule-plan.ts';
 
-const time = (expected: string): Field<unknown, number, 'optional'> => duration({ expected, bare: 'refused' });
+const time = (expected: string): Field<Duration, number, 'optional'> => {
+  // The type excludes a number too.
+  const { form, traits } = duration({ expected, bare: 'refused' });
+  return { form, traits };
+};
 const timeoutMs = duration({ defaultValue: '10s', max: 2 ** 31 - 1, expected: 'a timeout, such as 10s' });
 const timeZone = text({ expected: 'a time zone, such as Europe/Berlin' });
 const url = secret(
@@ -491,3 +496,31 @@ export const ruleFields = fields(
   },
   { expected: 'a rule: a map with name, from, and to or command' },
 );
+
+/** The fields that contain steps. Their declarations are recursive, so their types are written out. */
+interface NestedSteps<Custom extends string> {
+  /** Steps that run in order. */
+  readonly steps?: InlineSteps<Custom>;
+  /** Steps that run concurrently. */
+  readonly parallel?: InlineSteps<Custom>;
+  /** Steps that run after a failure. They can use `error.step`, `error.code` and `error.message`. */
+  readonly onFailure?: InlineSteps<Custom>;
+}
+
+type OneOrMore<Item> = Item | readonly Item[];
+type InlineSteps<Custom extends string> = OneOrMore<InlineStep<Custom> & Partial<Record<Custom, unknown>>>;
+
+interface InlineStep<Custom extends string>
+  extends Omit<Given<typeof stepFields>, keyof NestedSteps<never> | 'else'>, NestedSteps<Custom> {
+  /** The steps that run if the condition of `if` is false. */
+  readonly else?: InlineSteps<Custom>;
+}
+
+interface BuiltInRule<Custom extends string>
+  extends Omit<Given<typeof ruleFields>, keyof NestedSteps<never> | 'escalate'>, NestedSteps<Custom> {
+  /** Up to 10 steps for an unacknowledged alarm. Each runs after the delay in its `after` field. */
+  readonly escalate?: OneOrMore<InlineStep<Custom> & Partial<Record<Custom, unknown>> & { readonly after: Duration }>;
+}
+
+/** A rule as an object, with the fields of a rule file. `Custom` has the names of the program's own steps. */
+export type InlineRule<Custom extends string = never> = BuiltInRule<Custom> & Partial<Record<Custom, unknown>>;

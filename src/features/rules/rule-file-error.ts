@@ -5,6 +5,8 @@ export interface RuleFault {
   readonly file: string;
   readonly line: number;
   readonly column: number;
+  /** For a rule that was given as an object: the path of the field, or an empty string for the whole rule. */
+  readonly path?: string;
   /** Description of what is expected at this position. */
   readonly expected: string;
   /** Description of what was found instead. */
@@ -18,7 +20,9 @@ export interface RuleFault {
  * position into a link.
  */
 export function formatRuleFileError(error: RuleFault): string {
-  return `${error.file}:${error.line}:${error.column}: expected ${error.expected}, found ${error.found}`;
+  const { file, line, column, path } = error;
+  const place = path === undefined ? `${file}:${line}:${column}` : [file, path].filter(Boolean).join(': ');
+  return `${place}: expected ${error.expected}, found ${error.found}`;
 }
 
 /** Combines the errors into one `invalid-options` error, which has them as its `details`. */

@@ -41,7 +41,7 @@ export const runnerFields = fields({
    * Maximum number of events that one rule handles concurrently. Only steps that wait, such as commands, reach this
    * number.
    */
-  concurrencyMax: count({ defaultValue: 256 }),
+  concurrency: count({ defaultValue: 256, aliases: ['concurrencyMax'] }),
   /** Maximum number of queued events per rule. Beyond it the oldest ones are dropped and counted as lost. */
   queueMax: count({ defaultValue: 4096 }),
   /** Maximum time that `stop` waits for running commands. */

@@ -600,7 +600,7 @@ export class RunningRule {
     const { name, from, placement, joins, plan, fingerprint } = this.rule;
     const options: SubscribeOptions = {
       id: `rule ${name}`,
-      concurrencyMax: runnerSettings.concurrencyMax,
+      concurrencyMax: runnerSettings.concurrency,
       queueMax: runnerSettings.queueMax,
       overflow: 'drop-oldest',
       onDropped: (count) => monitor.lost(count, 'its queue was full'),

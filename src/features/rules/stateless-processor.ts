@@ -58,9 +58,9 @@ export class StatelessProcessor {
     return this.#load.running;
   }
 
-  /** True if `runningCount` has reached `concurrencyMax`. */
+  /** True if `runningCount` has reached `concurrency`. */
   get isFull(): boolean {
-    return this.#load.running >= this.#parts.options.concurrencyMax;
+    return this.#load.running >= this.#parts.options.concurrency;
   }
 
   /**
@@ -99,7 +99,7 @@ export class StatelessProcessor {
 
   /**
    * Runs the actions, and returns a promise if they are asynchronous. The bus awaits it, which enforces
-   * `concurrencyMax`.
+   * `concurrency`.
    */
   runPlain(event: RuleEvent, version: RuleVersion = this.#parts.version()): Promise<void> | undefined {
     this.#parts.monitor.counters.matched += 1;

@@ -47,7 +47,7 @@ describe('options of gateways and rules', () => {
 
   it('of rules are checked too', async () => {
     for (const [options, message] of [
-      [{ drainMS: 5 }, /startRules takes no option drainMS; did you mean drainMs\? Or give keysMax, concurrencyMax/],
+      [{ drainMS: 5 }, /startRules takes no option drainMS; did you mean drainMs\? Or give keysMax, concurrency,/],
       [{ queueMax: '5' }, /option queueMax: give an integer of at least 1, not '5'/],
       [{ drainMs: -1 }, /option drainMs: give a time, with a unit .*, not -1/],
     ] as const) {

@@ -158,7 +158,7 @@ export class DefaultRetries {
     const run = ActionRun.find(message);
     if (run === undefined || run.isReplay) return false;
     // A concurrency of 1 guarantees order, so nothing may overtake.
-    if (run.isDetached || options.concurrencyMax === 1) return true;
+    if (run.isDetached || options.concurrency === 1) return true;
     const tracker = OutputTracker.find(message);
     const account = findQuota(this.#parts)?.steps;
     const bytes = waitingBytes + messageToHeapBytes(message);
@@ -212,7 +212,7 @@ export class DefaultRetries {
     if (error === undefined || cancel.cancelled) return;
     const dueMs = failedMs + Math.max(retryDelayMs(backoff, failureCount - 1), readRetryAfterMs(error));
     // With a concurrency of 1, a message that its server cannot process holds up the whole rule.
-    const isUrgent = step.isUrgent || (options.concurrencyMax === 1 && !isOutage(error));
+    const isUrgent = step.isUrgent || (options.concurrency === 1 && !isOutage(error));
     if (dueMs > after(waiting.sinceMs, isUrgent ? urgentRetryWindowMs : retryWindowMs)) throw error;
     monitor.retried(error);
     deps.services?.onStep?.({ rule: this.#rule, step: step.path, outcome: 'retried', why: error.message });

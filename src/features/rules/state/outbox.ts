@@ -34,7 +34,7 @@ export interface OutboxDeps extends Pick<BacklogOutputsDeps, 'expired'> {
    * an earlier one is paused.
    */
   readonly outputScheduler?: RuleScheduler | undefined;
-  readonly concurrencyMax: number;
+  readonly concurrency: number;
   /** Runs the actions for an output. Never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
   /** With a tracker, the record of an output stays until everything that its actions sent is stored. */
@@ -98,7 +98,7 @@ const pendingBytesMax = 128 * 1024 * 1024;
  *
  * 1. Unconfirmed (`add`, `adopt`): the write of its slot is not confirmed. No action runs for a change that could still
  *    be lost.
- * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and CPU budget. Beyond
+ * 2. Queued (`confirmed`): it waits in order for `concurrency`, memory and CPU budget. Beyond
  *    `capacity.decodedBytes` it waits encoded.
  * 3. Running (`#startActions`): its actions run. With data, it then waits until their targets have stored what
  *    they sent.
@@ -129,7 +129,7 @@ export class Outbox {
   /** Heap used by the outputs whose actions are running. */
   #runningBytes = 0;
   /**
-   * Number of running actions that count against `concurrencyMax`. It is an object, so that `detachRunning` can replace
+   * Number of running actions that count against `concurrency`. It is an object, so that `detachRunning` can replace
    * it while older actions still decrement theirs.
    */
   #running = { count: 0 };
@@ -251,11 +251,11 @@ export class Outbox {
 
   /**
    * Lets further outputs start without waiting for the running ones, which may be stuck: those no longer count against
-   * `concurrencyMax`. Called on the outbox of a stateless rule's stored events when the rule gets a new version.
+   * `concurrency`. Called on the outbox of a stateless rule's stored events when the rule gets a new version.
    */
   detachRunning(): void {
     // A concurrency of 1 guarantees order, so nothing may overtake.
-    if (this.#deps.concurrencyMax === 1) return;
+    if (this.#deps.concurrency === 1) return;
     this.#running = { count: 0 };
     if (this.#queue.size > 0) this.#retryLater();
   }
@@ -373,7 +373,7 @@ export class Outbox {
   readonly #runSome = (bytesMax: number): number => {
     let bytes = 0;
     let begunCount = 0;
-    while (this.#running.count < this.#deps.concurrencyMax && !this.#isStopped) {
+    while (this.#running.count < this.#deps.concurrency && !this.#isStopped) {
       if (this.#runningBytes > runningHeapFactor * this.#deps.capacity.decodedBytes) break;
       const pending = this.#queue.peek();
       if (pending === undefined) break;

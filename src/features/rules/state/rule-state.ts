@@ -56,7 +56,7 @@ export interface RuleStateDeps
     KeyStoreDeps,
     Pick<RuleEffects, 'findMute' | 'findDevice' | 'findModel'>,
     Pick<RuleHost, 'openUptime'>,
-    Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld' | 'hasWaitingRequest'> {
+    Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrency' | 'outputScheduler' | 'isHeld' | 'hasWaitingRequest'> {
   readonly clock: Clock;
   /**
    * `scheduler` and `queue` are set only for a rule without a tenant. `queue` has the events that wait for CPU budget.

@@ -40,7 +40,7 @@ describe('an action without retry', () => {
   it('holds up a rule with a concurrency of 1 through an outage, but only for seconds for a bad message', async () => {
     const site = await ActionSite.start();
     const rules = yamlToRules(`{ name: r, from: '/in/{id}', ${put} }`, site.node.parts.clock);
-    await site.plant.settle(startRunner(site.node, rules, { concurrencyMax: 1 }));
+    await site.plant.settle(startRunner(site.node, rules, { concurrency: 1 }));
     site.respond = () => 503;
     for (const value of range(3)) await site.send('m', value, 20_000);
     assert.deepEqual(await site.reasons(), []);

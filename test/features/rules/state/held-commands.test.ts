@@ -23,7 +23,7 @@ function createOutbox(clock: Simulator, quota?: TenantQuota): Outbox {
   const ignore = (): undefined => undefined;
   const callbacks = { run: ignore, finished: ignore, added: ignore, expired: ignore };
   const codec = createMsgpackCodec();
-  return new Outbox({ clock, codec, quota, capacity: heapToCapacity(), concurrencyMax: 1, ...callbacks });
+  return new Outbox({ clock, codec, quota, capacity: heapToCapacity(), concurrency: 1, ...callbacks });
 }
 
 describe('the commands that wait for the backlog of an edge', () => {

@@ -90,7 +90,7 @@ describe('the rate limit for messages about an alarm', () => {
     const [codec, slot, clock] = [createMsgpackCodec(), new OwnedSlot(0), new Simulator({ seed: 1 })];
     const ran: unknown[] = [];
     const run = (one: unknown): undefined => void ran.push(one);
-    const parts = { clock, codec, capacity: heapToCapacity(undefined), concurrencyMax: 1 };
+    const parts = { clock, codec, capacity: heapToCapacity(undefined), concurrency: 1 };
     const outbox = new Outbox({
       ...parts,
       run,
