@@ -226,6 +226,7 @@ export type {
   DeviceStatus,
   DeviceValues,
   ExportedDevice,
+  ProductDevices,
   WantedValues,
 } from './features/devices/api.ts';
 export type {
@@ -239,12 +240,19 @@ export type {
   RequestRoute,
 } from './features/devices/api/device.ts';
 export { createGateway, type NodeGateway, type NodeGatewayOptions } from './features/devices/api/gateway.ts';
+export type {
+  DeviceEvent,
+  DeviceMessages,
+  DeviceReport,
+  ProductContract,
+} from './features/devices/api/product-contract.ts';
 export type { ProductModel } from './features/devices/api/product.ts';
 export type { RotatedSecret } from './features/devices/api/rotations.ts';
 export type { GatewayStats } from './features/devices/session/gateway-counters.ts';
 export type { DeviceListenerOptions } from './features/devices/listeners/options.ts';
 export type { DeviceListener } from './features/devices/listeners/running-listener.ts';
 export { startListener } from './features/devices/listeners/start-listener.ts';
+export { defineProduct } from './features/devices/products/define-product.ts';
 export { loadProducts } from './features/devices/products/load-products.ts';
 export { loadDeviceProtocol } from './features/devices/products/load-protocol.ts';
 export type {
@@ -291,6 +299,7 @@ export {
   type RuleOptions,
   startRules,
 } from './features/rules/node-rules.ts';
+export type { InlineRule } from './features/rules/options.ts';
 export type { RuleReplay } from './features/rules/cluster/rule-results.ts';
 export type { Alarm, AlarmPage, AlarmQuery, Alarms, Mute, MuteChange } from './features/rules/api/rule-state.ts';
 export { clusterAlarms } from './features/rules/cluster/cluster-alarms.ts';

@@ -83,7 +83,7 @@ export function filterWith(schema: StandardSchema): (value: unknown) => unknown 
 }
 
 /** Returns `undefined` if the schema returns a promise. */
-function validateSync(schema: StandardSchema, value: unknown): SchemaResult | undefined {
+export function validateSync(schema: StandardSchema, value: unknown): SchemaResult | undefined {
   const validate: typeof validateValue | undefined = Reflect.get(globalThis, validatorKey);
   const result = validate?.<SchemaResult>(schema, value) ?? schema['~standard'].validate(value);
   if (!isThenable(result)) return result;
@@ -99,6 +99,6 @@ export function hasStandard(schema: unknown): schema is StandardSchema {
   return canHaveProperties && '~standard' in schema;
 }
 
-function pathToText(path: SchemaIssue['path']): string {
+export function pathToText(path: SchemaIssue['path']): string {
   return (path ?? []).map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
 }

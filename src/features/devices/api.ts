@@ -10,16 +10,44 @@ import type { ReportOrder } from './api/machine/report-order.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.ts';
 import type { SecretRotations } from './api/rotations.ts';
-import type { Duration } from '../../config/units.ts';
+import type {
+  DeviceCommandOptions,
+  DeviceExportFilter,
+  DeviceFilter,
+  DeviceHistoryOptions,
+  DeviceQuery,
+  DeviceRemoveOptions,
+  DeviceWaitOptions,
+} from './api/device-options.ts';
+import type {
+  CommandsOf,
+  GivenValues,
+  OutputOf,
+  ProductContract,
+  ProductMembers,
+  PropertyValues,
+  ValueArguments,
+  Writable,
+} from './api/product-contract.ts';
 import type { WantOptions, WantedState } from './api/desired-state.ts';
 
 export type { WantOptions, WantedState } from './api/desired-state.ts';
+export type {
+  DeviceCommandOptions,
+  DeviceExportFilter,
+  DeviceFilter,
+  DeviceHistoryOptions,
+  DeviceQuery,
+  DeviceWaitOptions,
+} from './api/device-options.ts';
 
 /**
  * The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives
  * `invalid-value`.
  */
 export interface Devices extends SecretRotations {
+  /** The devices of one product, with the types of its contract. */
+  of<Members extends ProductMembers>(product: ProductContract<Members>): ProductDevices<Members>;
   /** State and directory entry. A device that nobody has seen is `unknown`. */
   get(device: DeviceName): Promise<DeviceInfo>;
   /** One page of devices, sorted by name across all pages. */
@@ -30,12 +58,7 @@ export interface Devices extends SecretRotations {
    * Yields the current states, then each change. It never yields the same state of a device twice in a row. A slow
    * reader gets only the newest states.
    */
-  watch(
-    options?: DeviceFilter & {
-      /** Ends the wait. */
-      readonly signal?: AbortSignal;
-    },
-  ): AsyncIterable<DeviceStatus>;
+  watch(options?: DeviceFilter & DeviceWaitOptions): AsyncIterable<DeviceStatus>;
   /** Adds a device to the directory, or changes the given fields of its entry. */
   put(device: DeviceName, entry?: DeviceEntry): Promise<'added' | 'changed' | 'unchanged'>;
   /** A dry run of `put`: returns what it would do, or rejects as it would. Changes nothing. */
@@ -49,13 +72,7 @@ export interface Devices extends SecretRotations {
    * Removes a device and disconnects it. With `history`, also deletes its data in `node.history`. Returns false if it
    * was not known.
    */
-  remove(
-    device: DeviceName,
-    options?: {
-      /** Also deletes the device's data in `node.history`. */
-      readonly history?: boolean;
-    },
-  ): Promise<boolean>;
+  remove(device: DeviceName, options?: DeviceRemoveOptions): Promise<boolean>;
   /** Disconnects a device. Returns false if it was not online. */
   kick(device: DeviceName): Promise<boolean>;
   /**
@@ -76,19 +93,12 @@ export interface Devices extends SecretRotations {
     options?: DeviceCommandOptions,
   ): AsyncIterable<DeviceCommandOutcome & { readonly device: string }>;
   /** Waits for the result of a queued (`kept`) command, on any node. Rejects like `command`. */
-  result(
-    device: DeviceName,
-    id: string,
-    options?: {
-      /** Ends the wait. */
-      readonly signal?: AbortSignal;
-    },
-  ): Promise<DeviceCommandResult>;
+  result(device: DeviceName, id: string, options?: DeviceWaitOptions): Promise<DeviceCommandResult>;
   /**
    * Cancels a queued (`kept`) command. Returns true if it will never be sent. If it is being sent at this moment, the
    * call waits for the end of that attempt.
    */
-  cancel(device: DeviceName, id: string): Promise<boolean>;
+  cancel(device: DeviceName, id: string, options?: DeviceWaitOptions): Promise<boolean>;
   /** The last value of each property. */
   read(device: DeviceName): Promise<DeviceValues>;
   /** Earlier reports, oldest first. Rejects with `not-found` if nothing records them. */
@@ -116,6 +126,65 @@ export interface Devices extends SecretRotations {
    */
   readonly authenticate: Authenticate;
 }
+
+/** The methods that the directory itself implements. */
+export type DirectoryMethods = Omit<Devices, 'of' | 'connect' | 'respond'>;
+
+/**
+ * The methods of `Devices` whose values a contract types. They take the id of a device without its product. Stored
+ * values that do not fit the contract are omitted.
+ */
+export interface ProductDevices<Members extends ProductMembers> {
+  /** Sends a command, and waits for the reply. Also rejects with `invalid-value` if that does not fit the contract. */
+  command<Name extends keyof CommandsOf<Members> & string>(
+    id: string,
+    name: Name,
+    ...rest: ValueArguments<
+      CommandsOf<Members>[Name],
+      'input',
+      Omit<DeviceCommandOptions, 'wait' | 'ifOffline'> & NoMode
+    >
+  ): Promise<{ readonly status: 'replied'; readonly output: OutputOf<CommandsOf<Members>[Name]> }>;
+  /** Sends a command that may end without a reply, because of `wait` or `ifOffline`. */
+  command<Name extends keyof CommandsOf<Members> & string>(
+    id: string,
+    name: Name,
+    ...rest: ValueArguments<CommandsOf<Members>[Name], 'input', DeviceCommandOptions>
+  ): Promise<DeviceCommandResult<OutputOf<CommandsOf<Members>[Name]>>>;
+  /** Sends a command to all matching devices. A reply that does not fit the contract fails as `unknown-answer`. */
+  commandAll<Name extends keyof CommandsOf<Members> & string>(
+    filter: Omit<DeviceFilter, 'product'>,
+    name: Name,
+    ...rest: ValueArguments<CommandsOf<Members>[Name], 'input', DeviceCommandOptions>
+  ): AsyncIterable<DeviceCommandOutcome<OutputOf<CommandsOf<Members>[Name]>> & { readonly device: string }>;
+  /** The last value of each property, and when it arrived. */
+  read(id: string): Promise<{
+    readonly properties: PropertyValues<Members['properties']>;
+    readonly timesMs: { readonly [Name in keyof Members['properties']]?: number };
+  }>;
+  /** State, directory entry and desired state. */
+  get(id: string): Promise<
+    Omit<DeviceInfo, 'settings' | 'wanted'> & {
+      readonly settings?: PropertyValues<Members['settings']>;
+      readonly wanted?: Omit<DeviceWanted, 'values'> & {
+        readonly values: PropertyValues<Writable<Members['properties']>>;
+      };
+    }
+  >;
+  /** Adds a device to the directory, or changes the given fields of its entry. An empty string removes a setting. */
+  put(
+    id: string,
+    entry?: Omit<DeviceEntry, 'settings'> & { readonly settings?: GivenValues<Members['settings'], ''> },
+  ): Promise<'added' | 'changed' | 'unchanged'>;
+  /** Sets desired values of a device, or with the id `*` of the whole product. `null` removes one. */
+  want(
+    id: string,
+    values: GivenValues<Writable<Members['properties']>, null>,
+    options?: WantOptions,
+  ): Promise<WantedValues>;
+}
+
+type NoMode = { readonly wait?: never; readonly ifOffline?: never };
 
 /** `product/id`, or both parts. */
 export type DeviceName = string | DeviceRef;
@@ -195,35 +264,6 @@ export interface WantedValues {
   readonly unlisted?: readonly string[];
 }
 
-/** Selects devices. All given fields must match. */
-export interface DeviceFilter {
-  /** Only devices of this product. */
-  readonly product?: string;
-  /** Only devices that have all these labels. */
-  readonly labels?: Readonly<Record<string, string>>;
-  /** Names, as `product/id`. */
-  readonly devices?: readonly string[];
-  /** Only devices that have this parent. */
-  readonly parent?: string;
-  /** Only devices whose desired values are in this state. */
-  readonly wanted?: WantedState;
-}
-
-/** A query for one page of devices. */
-export interface DeviceQuery extends DeviceFilter {
-  /**
-   * `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut.
-   * `refused` selects those with that field, also unknown ones.
-   */
-  readonly state?: DeviceState | 'disconnected' | 'refused';
-  /** A part of the name or of the display name, in any letter case. */
-  readonly search?: string;
-  /** From 1 to 1000. @defaultValue 100 */
-  readonly limit?: number;
-  /** The `next` of the previous page. */
-  readonly after?: string;
-}
-
 /** A page of devices. The last one has no `next`. */
 export interface DevicePage {
   readonly devices: readonly DeviceInfo[];
@@ -236,9 +276,6 @@ export interface ExportedDevice {
   readonly device: string;
   readonly entry: Omit<DeviceEntry, 'secrets'>;
 }
-
-/** Selects the devices of an export. */
-export type DeviceExportFilter = Omit<DeviceQuery, 'limit' | 'after'>;
 
 /** A page of an export. It may be empty. The last one has no `next`. */
 export interface ExportedDevices {
@@ -258,30 +295,9 @@ export interface DevicePutTrial {
   readonly room?: number;
 }
 
-/** How a command is sent. */
-export interface DeviceCommandOptions {
-  /** Longest wait for the device, from when the command is sent. @defaultValue 10s */
-  readonly timeout?: Duration;
-  /** `timeout` in milliseconds. */
-  readonly timeoutMs?: number;
-  /** `sent` returns when the device has acknowledged the message. @defaultValue 'replied' */
-  readonly wait?: 'replied' | 'sent';
-  /**
-   * `keep` queues the command until the device returns. It replaces a queued command of the same name. @defaultValue
-   * 'fail'
-   */
-  readonly ifOffline?: 'fail' | 'keep';
-  /** How long a command stays queued; up to 30 days. @defaultValue 1h */
-  readonly keep?: Duration;
-  /** `keep` in milliseconds. */
-  readonly keepMs?: number;
-  /** Ends the wait for the command. */
-  readonly signal?: AbortSignal;
-}
-
 /** A command that did not fail. */
-export type DeviceCommandResult =
-  | { readonly status: 'replied'; readonly output: unknown }
+export type DeviceCommandResult<Output = unknown> =
+  | { readonly status: 'replied'; readonly output: Output }
   | { readonly status: 'sent' }
   | { readonly status: 'kept'; readonly id: string };
 
@@ -303,8 +319,8 @@ export type DeviceCommandFailure =
   | 'cancelled';
 
 /** The result of a command, or its failure. `output` is the reply of a device that refused it. */
-export type DeviceCommandOutcome =
-  | DeviceCommandResult
+export type DeviceCommandOutcome<Output = unknown> =
+  | DeviceCommandResult<Output>
   | {
       readonly status: 'failed';
       readonly reason: DeviceCommandFailure;
@@ -326,23 +342,6 @@ export interface ValidatedReport {
 export interface DeviceValues {
   readonly properties: Readonly<Record<string, unknown>>;
   readonly timesMs: Readonly<Record<string, number>>;
-}
-
-/**
- * Which reports to read. A time is a date, milliseconds since 1970, an ISO string, or a duration before now such as
- * `2h`.
- */
-export interface DeviceHistoryOptions {
-  /** The start of the range of time. @defaultValue one hour before `to` */
-  readonly from?: Date | number | string;
-  /** The end of the range of time, which is not included. @defaultValue now */
-  readonly to?: Date | number | string;
-  /** One point for each period, such as `5m`: the mean of numbers, and the last of other values. */
-  readonly every?: number | string;
-  /** The stream to read. @defaultValue the one stream that records its reports, or else the history of its product */
-  readonly stream?: string;
-  /** The bridge whose database is read instead. */
-  readonly bridge?: string;
 }
 
 /** The properties of a device at one time. */

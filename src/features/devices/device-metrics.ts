@@ -17,8 +17,8 @@ export const deviceMetrics = {
     'Devices on this node whose state or values are not yet in their record, except values that wait for a checkpoint',
   ),
   /**
-   * `invalid`: messages with a wrong value. `unknown`: fields and events that are not in the model. `commandsRefused`:
-   * commands.
+   * `invalid`: messages with a wrong value. `unknown`: fields and events that are not in the model. `commandsRefused`
+   * and `requestsRefused`: invalid commands and requests.
    */
   productEvents: declareCounter<'product' | 'event'>(
     'scalebus_product_events_total',

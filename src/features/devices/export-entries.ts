@@ -1,6 +1,8 @@
 import { withoutUndefined } from '../../base/option-checks.ts';
 import { eachPage } from '../../host/operations/paging.ts';
 import type { DeviceExportFilter, DevicePage, DeviceQuery, ExportedDevice, ExportedDevices } from './api.ts';
+import { exportOptions } from './api/device-options.ts';
+import { checkNotAborted } from './directory/cluster-commands.ts';
 
 /**
  * Converts a page to its exported entries. Devices that were only seen are omitted, because an import would create
@@ -19,9 +21,14 @@ export function pageToExport({ devices, next }: DevicePage): ExportedDevices {
 /** Implements `devices.export`. */
 export async function* exportEntries(
   list: (query: DeviceQuery) => Promise<DevicePage>,
-  filter: DeviceExportFilter = {},
+  options?: DeviceExportFilter,
 ): AsyncGenerator<ExportedDevice> {
+  const { signal, ...filter } = exportOptions.read('devices.export', options);
+  checkNotAborted(signal);
   for await (const page of eachPage((after) => list({ ...filter, limit: 1000, after }))) {
-    yield* pageToExport(page).devices;
+    for (const device of pageToExport(page).devices) {
+      checkNotAborted(signal);
+      yield device;
+    }
   }
 }

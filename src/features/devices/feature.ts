@@ -7,11 +7,12 @@ import { registry } from '../../state/registry/feature.ts';
 import { resources } from '../../state/resources/feature.ts';
 import { streams } from '../../state/streams/feature.ts';
 import { sinks } from '../../state/sinks/feature.ts';
-import type { Devices } from './api.ts';
+import type { Devices, DirectoryMethods } from './api.ts';
 import { devicesOf, devicesRef, loadDevices, secretPutsOf, desiredStateExtension } from './api/directory.ts';
 import { deviceServices } from './api/device-services.ts';
 import { toName } from './directory/device-name.ts';
 import { reencryptIdleRecords, storeRecordsOfOthers } from './directory/idle-records.ts';
+import { createProductDevices } from './products/product-devices.ts';
 import { removeDevice } from './remove-device.ts';
 
 /** The devices of the cluster: their directory, products, protocols and listeners. */
@@ -38,8 +39,9 @@ export const devices = defineFeature({
 
 /** Creates `node.devices`. Its methods load and start the directory on first use. */
 function createApi(host: FeatureHost): Devices {
-  const load = (): Promise<Devices> => loadDevices(host);
+  const load = (): Promise<DirectoryMethods> => loadDevices(host);
   return {
+    of: (product) => createProductDevices(host, product),
     ...createLazyMethods(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'cancel', 'read']),
     ...createLazyMethods(load, ['history', 'log', 'rotate', 'rotateProduct']),
     ...createLazyMethods(load, ['want', 'unwant', 'wanted', 'tryPut']),

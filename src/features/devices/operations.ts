@@ -24,7 +24,17 @@ import { errorToBody, itemEvents } from '../../host/operations/live.ts';
 import type { OperationRequest } from '../../host/operations/operation-request.ts';
 import { boolean, choice, duration, fields } from '../../config/kinds.ts';
 import { defineCommand, defineGroup } from '../../host/commands/command.ts';
-import { flag, optional, pairs, repeated, required, toggle, uncheckedFields } from '../../host/operations/inputs.ts';
+import {
+  anyText,
+  flag,
+  optional,
+  pairs,
+  repeated,
+  required,
+  toggle,
+  unchecked,
+  uncheckedFields,
+} from '../../host/operations/inputs.ts';
 import { defineOperation } from '../../host/operations/operation.ts';
 import { eachPage, page } from '../../host/operations/paging.ts';
 import { contractOf, defineWire, idempotent, type WireInput, type WireOutput } from '../../host/operations/wire.ts';
@@ -72,6 +82,7 @@ import {
 } from './operation-inputs.ts';
 import { desiredOperations } from './desired/desired-operations.ts';
 import { putWithinHeap } from './put-within-heap.ts';
+import type { DurationText } from '../../config/units.ts';
 import { escapeControls } from '../../base/log-text.ts';
 import { unchanged } from '../../host/operations/tenant-call.ts';
 import {
@@ -108,7 +119,7 @@ const log = defineWire(service, 'log', call<DeviceInput, readonly DeviceLogEntry
 const history = defineWire(
   service,
   'history',
-  call<DeviceInput<DeviceHistoryOptions>, readonly DevicePoint[]>(idempotent),
+  call<DeviceInput<Omit<DeviceHistoryOptions, 'signal'>>, readonly DevicePoint[]>(idempotent),
 );
 const command = defineWire(service, 'command', call<DeviceInput<Command>, DeviceCommandResult>());
 const commandAll = defineWire(
@@ -272,7 +283,11 @@ export const operations = [
       device,
       from: flag('--from <TIME>', 'a date, or a duration before now such as 2h'),
       to: flag('--to <TIME>', 'the end; now by default'),
-      every: flag('--every <DURATION>', 'one point of means for each period, such as 5m'),
+      every: flag(
+        '--every <DURATION>',
+        'one point of means for each period, such as 5m',
+        unchecked<DurationText>(anyText),
+      ),
       stream: flag('--stream <NAME>', 'the stream to read'),
       bridge: flag('--bridge <NAME>', 'read the database of this bridge'),
     }),

@@ -1,8 +1,7 @@
 import { must } from '../../base/assert.ts';
-import { readField } from '../../base/errors.ts';
-import { checkFlag } from '../../base/option-checks.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import type { DeviceName } from './api.ts';
+import { removeOptions } from './api/device-options.ts';
 import { loadDevices } from './api/directory.ts';
 import { type RecordedHistory, recordedHistory } from './api/recorded-history.ts';
 import { toName } from './directory/device-name.ts';
@@ -11,10 +10,9 @@ import { toName } from './directory/device-name.ts';
 export async function removeDevice(host: FeatureHost, device: DeviceName, options?: object): Promise<boolean> {
   const directory = await loadDevices(host);
   const name = toName(device);
-  const withHistory = readField(options, 'history') ?? false;
-  checkFlag('history', withHistory);
+  const { history: withHistory } = removeOptions.read('devices.remove', options);
   // The store of the device's past readings, events and alarms.
-  const history = withHistory === true ? await loadHistory(host) : undefined;
+  const history = withHistory ? await loadHistory(host) : undefined;
   // Remove the history first: if that fails, the device still exists, and the caller can retry. The device can still
   // report until it is removed, so remove the history again afterwards.
   await history?.remove(name);

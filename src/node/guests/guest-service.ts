@@ -11,7 +11,8 @@ import type { RunningParts } from '../assemble.ts';
 import { cancelOf } from '../../cluster/rpc/cancel-of.ts';
 import { explainWithSimilar, readSummary } from '../summary/node-summary.ts';
 import { readFigures } from '../summary/node-figures.ts';
-import { type NodeSchemas, toJsonSchema } from './node-schemas.ts';
+import { toJsonSchema } from '../../base/to-json-schema.ts';
+import type { NodeSchemas } from './node-schemas.ts';
 import type { NodeEnvironment } from '../../host/environment.ts';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.ts';
 import {

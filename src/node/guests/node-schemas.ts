@@ -2,7 +2,6 @@
  * The JSON Schemas of the application's services and events, and helpers with which the console builds its OpenAPI and
  * AsyncAPI documents from them.
  */
-import { errorText, readField } from '../../base/errors.ts';
 
 /** The JSON Schemas that one node knows. */
 export interface NodeSchemas {
@@ -30,30 +29,6 @@ export interface ErrorSchema {
   readonly status: number;
   readonly description: string | undefined;
   readonly data: object;
-}
-
-/**
- * Converts a schema using Standard JSON Schema. If that is not possible, returns a schema that accepts any value and
- * whose description says why.
- */
-export function toJsonSchema(schema: unknown, side: 'input' | 'output', target: 'draft-2020-12' | 'draft-07'): object {
-  if (schema === undefined) return {};
-  // An arktype schema is a function.
-  const standard: unknown = Reflect.get(Object(schema), '~standard');
-  const converter = readField(standard, 'jsonSchema');
-  const convert = readField(converter, side);
-  if (typeof convert !== 'function') {
-    return { description: 'It is checked by a schema that offers no Standard JSON Schema.' };
-  }
-  // Without this option, a single date would make zod fail to convert the whole schema.
-  const isZod = readField(standard, 'vendor') === 'zod';
-  const options = { target, ...(isZod && { libraryOptions: { unrepresentable: 'any' } }) };
-  try {
-    const { $schema: _dialect, ...rest } = JSON.parse(JSON.stringify(Reflect.apply(convert, converter, [options])));
-    return rest;
-  } catch (error) {
-    return { description: `It is checked by a schema that JSON Schema cannot express: ${errorText(error)}` };
-  }
 }
 
 /**

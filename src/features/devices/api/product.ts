@@ -1,3 +1,5 @@
+import type { StandardSchema } from '../../../cluster/bus/schema.ts';
+
 /** The type and constraints of a value. */
 export interface ValueModel {
   /** The type of the value. `time` is milliseconds since 1970 or ISO 8601 text. */
@@ -42,6 +44,16 @@ export interface CommandModel {
   readonly output?: ValueModel;
 }
 
+/** A request that devices of a product send, and that the back end responds to. */
+export interface RequestModel {
+  /** Display name. */
+  readonly title?: string;
+  /** Model of what the device sends. */
+  readonly input?: ValueModel;
+  /** Model of the response. */
+  readonly output?: ValueModel;
+}
+
 /** What the devices of a product send and understand. A part that is missing is not checked. */
 export interface ThingModel {
   /** The values that a device reports, by name. */
@@ -50,6 +62,8 @@ export interface ThingModel {
   readonly events?: Readonly<Record<string, EventModel>>;
   /** The commands that a device understands, by name. */
   readonly commands?: Readonly<Record<string, CommandModel>>;
+  /** The requests that a device sends, by name. */
+  readonly requests?: Readonly<Record<string, RequestModel>>;
 }
 
 /**
@@ -91,6 +105,21 @@ export interface ProductModel extends ThingModel, ProductPolicy {
   readonly settings?: Readonly<Record<string, ValueModel>>;
 }
 
+/** The schemas of a command or a request. */
+export interface ExchangeSchemas {
+  readonly input?: StandardSchema;
+  readonly output?: StandardSchema;
+}
+
+/** The schemas that were given to `defineProduct`, by the name of their member. */
+export interface ProductSchemas {
+  readonly properties: ReadonlyMap<string, StandardSchema>;
+  readonly settings: ReadonlyMap<string, StandardSchema>;
+  readonly events: ReadonlyMap<string, StandardSchema | undefined>;
+  readonly commands: ReadonlyMap<string, ExchangeSchemas>;
+  readonly requests: ReadonlyMap<string, ExchangeSchemas>;
+}
+
 /** How the devices of a product get their own secrets. Separate from the model, because users can read the model. */
 export interface Provisioning {
   /** The current secret, and possibly a previous one with its expiry in milliseconds since 1970. */
@@ -116,6 +145,8 @@ export interface Checked<T> {
 export interface Product {
   readonly model: ProductModel;
   readonly provisioning?: Provisioning | undefined;
+  /** The schemas of the product's contract, if this node has used one. The validators apply them after the model. */
+  readonly schemas?: ProductSchemas | undefined;
   /** Validates a report. With `isPartial`, objects may omit required fields. */
   checkReport(
     properties: Readonly<Record<string, unknown>>,
@@ -132,6 +163,8 @@ export interface Product {
       ) => number | undefined)
     | undefined;
   checkEvent(event: string, data: unknown): Checked<unknown>;
+  /** Validates a device's request like an event, but always refuses one that is invalid or not in the model. */
+  checkRequest(name: string, input: unknown): Checked<unknown>;
   /**
    * Validates a command. An invalid one is always refused. The input of `read` is a list of property names, and the
    * input of `write` is an object of properties.

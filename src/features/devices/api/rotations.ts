@@ -1,4 +1,6 @@
-import type { Duration } from '../../../config/units.ts';
+import type { Given } from '../../../config/field.ts';
+import { duration, secret, text } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
 import type { DeviceRef } from './device.ts';
 
 /** Replaces secrets without locking out the devices that still have the old ones. */
@@ -12,21 +14,24 @@ export interface SecretRotations {
   rotateProduct(product: string, options?: RotationOptions): Promise<RotatedSecret>;
 }
 
-/** How a secret is rotated. */
-export interface RotationOptions {
+export const rotationOptions = methodOptions({
   /** The new secret. @defaultValue a random one */
-  readonly secret?: string | undefined;
+  secret: secret(),
   /** How long the old secret stays valid, up to 365 days. @defaultValue 1d */
-  readonly overlap?: Duration | undefined;
-  /** `overlap` in milliseconds. */
-  readonly overlapMs?: number | undefined;
-}
+  overlapMs: duration({ min: 0, max: '365d' }),
+});
+
+/** How a secret is rotated. */
+export interface RotationOptions extends Given<typeof rotationOptions> {}
+
+export const deviceRotationOptions = methodOptions({
+  /** Name of the secret to rotate. @defaultValue 'password' */
+  name: text(),
+  ...rotationOptions.shape,
+});
 
 /** How a secret of a device is rotated. */
-export interface DeviceRotationOptions extends RotationOptions {
-  /** Name of the secret to rotate. @defaultValue 'password' */
-  readonly name?: string | undefined;
-}
+export interface DeviceRotationOptions extends Given<typeof deviceRotationOptions> {}
 
 /** The result of a rotation. */
 export interface RotatedSecret {

@@ -5,10 +5,11 @@
 import { isLabelSelector } from '../../../cluster/access/scope.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { findJsonError } from '../../../base/json-data.ts';
-import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../base/option-checks.ts';
+import { describeGiven } from '../../../base/option-checks.ts';
 import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
 import { hasFields } from '../../../base/value-paths.ts';
 import type { WantOptions } from '../api.ts';
+import { wantOptions } from '../api/desired-state.ts';
 import type { Products } from '../api/node-products.ts';
 import type { Product } from '../api/product.ts';
 import { isSmall } from '../directory/activity.ts';
@@ -23,7 +24,6 @@ export interface Target {
 
 const propertiesMax = 64;
 const labelLengthMax = 256;
-const optionNames: ReadonlySet<string> = new Set(['tolerance', 'confirm']);
 
 /** Parses a target. Throws `invalid-value`. */
 export function toTarget(input: unknown): Target {
@@ -47,10 +47,7 @@ export function checkNoNestedTenant({ kind, name }: Target): void {
 
 /** Validates the values and options of a caller. Throws `invalid-value`, `invalid-options` or `too-large`. */
 export function toChange(values: unknown, options: WantOptions): DesiredChange & { readonly values: Values } {
-  checkOptionNames(options, optionNames, 'want');
-  const { tolerance = 0, confirm = 'report' } = options;
-  checkNumber('tolerance', tolerance, 0, 1e15);
-  checkWord('confirm', confirm, new Set(['report', 'delivery']));
+  const { tolerance, confirm } = wantOptions.read('devices.want', options);
   // Allow twice the limit, because one change may remove all properties and set as many others.
   if (hasFields(values)) checkSize(values, 2 * propertiesMax);
   if (!hasFields(values) || Object.keys(values).length === 0) {

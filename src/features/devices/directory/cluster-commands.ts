@@ -1,7 +1,7 @@
 import { toMonotonicMs } from '../../../base/clock.ts';
 import { findDataError } from '../../../base/data.ts';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
-import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.ts';
+import { optionError } from '../../../base/option-checks.ts';
 import { PushQueue } from '../../../base/collections/push-queue.ts';
 import { retryDelayMs } from '../../../base/time/backoff.ts';
 import { endsInTime, sleep, within } from '../../../base/time/waiting.ts';
@@ -21,7 +21,7 @@ import type { Owners } from './directory-calls.ts';
 import { type DirectoryContext, reportRetry } from './directory-context.ts';
 import type { HeldDevice, HeldDevices } from './held-devices.ts';
 import { beginNote } from './note-command.ts';
-import { findGivenMs } from '../../../config/given-time.ts';
+import { commandOptions } from '../api/device-options.ts';
 
 /** A command with validated options. */
 export interface CommandPlan {
@@ -66,15 +66,6 @@ export type OptionsWithIssuer = DeviceCommandOptions & { readonly [commandedBy]?
 /** The outcome of a bulk command for one device. */
 export type NamedOutcome = DeviceCommandOutcome & { readonly device: string };
 
-const optionNames: ReadonlySet<string> = new Set([
-  'timeout',
-  'timeoutMs',
-  'wait',
-  'ifOffline',
-  'keep',
-  'keepMs',
-  'signal',
-]);
 const concurrentCommandsMax = 128;
 /** Delays between the reads of a device's record while commands wait for its return. */
 const pollBackoff = { backoffMs: 250, backoffMaxMs: 1000 };
@@ -83,18 +74,16 @@ const refusalMsMax = 1000;
 const unconfirmedMessage = 'the device may have reconnected, but was not reached in time';
 
 /** Validates a command and its options. Throws `invalid-options` or `invalid-value`. */
-export function planCommand(name: string, input: unknown, options: OptionsWithIssuer = {}): CommandPlan {
-  checkOptionNames(options, optionNames, 'a command');
-  const { wait: waitMode = 'replied', ifOffline = 'fail', signal } = options;
-  const timeoutMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
-  const keepMs = findGivenMs('keep', options.keep, options.keepMs) ?? 3_600_000;
+export function planCommand(
+  name: string,
+  input: unknown,
+  options?: OptionsWithIssuer,
+  method = 'devices.command',
+): CommandPlan {
+  const { timeoutMs, wait: waitMode, ifOffline, keepMs, signal } = commandOptions.read(method, options);
   if (typeof name !== 'string' || name === '' || name.length > 128) {
     throw optionError('name', 'give the name of a command, of 1 to 128 characters', name);
   }
-  checkInteger('timeoutMs', timeoutMs, 1, 3_600_000);
-  checkInteger('keepMs', keepMs, 1, 30 * 86_400_000);
-  checkWord('wait', waitMode, new Set(['replied', 'sent']));
-  checkWord('ifOffline', ifOffline, new Set(['fail', 'keep']));
   const dataError = findDataError(input);
   if (dataError !== undefined) {
     throw new ClusterError('invalid-value', `the input of command ${name}: ${dataError.why}`, {
@@ -102,7 +91,7 @@ export function planCommand(name: string, input: unknown, options: OptionsWithIs
     });
   }
   const order = { name, input, wait: waitMode, timeoutMs };
-  return { order, keepMs: ifOffline === 'keep' ? keepMs : undefined, signal, by: options[commandedBy] };
+  return { order, keepMs: ifOffline === 'keep' ? keepMs : undefined, signal, by: options?.[commandedBy] };
 }
 
 /**
@@ -333,7 +322,7 @@ export class ClusterCommands {
 
   /** Sends a command to all matching devices with bounded concurrency, and yields the outcomes as they arrive. */
   async *sendAll(filter: ScopedFilter, plan: CommandPlan): AsyncGenerator<NamedOutcome, undefined> {
-    checkFilter(filter);
+    checkFilter(filter, 'the filter of devices.commandAll');
     const outcomes = new PushQueue<NamedOutcome>();
     let inFlight = 0;
     // Yields outcomes until at most the given number of commands is in flight.

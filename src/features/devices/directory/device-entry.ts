@@ -2,16 +2,13 @@
  * Validates and applies the changes that `devices.put` makes to an entry: the stored parent, labels, settings, secrets
  * and disabled flag of a device. The name of an encrypted secret begins with `sealedMark`.
  */
+import { isRecord } from '../../../config/field-errors.ts';
+import { boolean, code, map, secret, text } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
 import { dataDepthMax, isPlainObject } from '../../../base/data.ts';
-import { ClusterError } from '../../../base/errors.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
 import { findJsonError } from '../../../base/json-data.ts';
-import {
-  checkFlag,
-  checkObject,
-  checkOptionNames,
-  optionError,
-  withoutUndefined,
-} from '../../../base/option-checks.ts';
+import { optionError, withoutUndefined } from '../../../base/option-checks.ts';
 import { utf8Length } from '../../../base/text.ts';
 import type { DeviceEntry } from '../api.ts';
 import { withRemovedNotes } from '../machine/secret-notes.ts';
@@ -19,7 +16,14 @@ import { toName } from './device-name.ts';
 import type { DirectoryWire } from './device-record.ts';
 import { sealedMark } from './sealed-secrets.ts';
 
-const fields: ReadonlySet<string> = new Set(['parent', 'displayName', 'labels', 'settings', 'secrets', 'disabled']);
+const entryOptions = methodOptions({
+  parent: text({ min: 0 }),
+  displayName: text({ min: 0 }),
+  labels: map(text({ min: 0 })),
+  settings: code<object>('an object', isRecord),
+  secrets: map(secret({ min: 0 })),
+  disabled: boolean(),
+});
 const entryBytesMax = 16_384;
 const typicalSecretsBytes = 256;
 /**
@@ -33,23 +37,18 @@ const changedFieldsMax = 6000;
  * Throws `invalid-options` or `invalid-value` for an invalid entry, and `too-large` for one with far too many fields.
  */
 export function checkEntry(name: string, entry: DeviceEntry): void {
-  checkOptionNames(entry, fields, 'a device');
-  const { parent = '', displayName = '', labels, secrets, settings = {}, disabled = false } = entry;
-  if (parent !== '' && (typeof parent !== 'string' || toName(parent) === name)) {
+  const maps = ['labels', 'secrets', 'settings'].map((field) => readField(entry, field));
+  if (subtractFields(maps, changedFieldsMax + 1, 0) < 0) {
+    const why = `the entry of a device has at most ${entryBytesMax} bytes, and a change at most ${changedFieldsMax} fields`;
+    throw new ClusterError('too-large', why);
+  }
+  const { parent = '', secrets, settings = {} } = entryOptions.read('a device', entry);
+  if (parent !== '' && toName(parent) === name) {
     throw optionError('parent', 'give product/id of another device', parent);
   }
-  if (typeof displayName !== 'string') throw optionError('displayName', 'give a string', displayName);
-  if (subtractFields([labels, secrets, settings], changedFieldsMax + 1, 0) < 0) {
-    const text = `the entry of a device has at most ${entryBytesMax} bytes, and a change at most ${changedFieldsMax} fields`;
-    throw new ClusterError('too-large', text);
-  }
-  checkStringMap('labels', labels);
-  checkStringMap('secrets', secrets);
   if (Object.keys(secrets ?? {}).some((one) => one.includes(sealedMark))) {
     throw new ClusterError('invalid-options', 'option secrets: give names without the character U+0000');
   }
-  checkObject('settings', 'give an object', settings);
-  checkFlag('disabled', disabled);
   const jsonError = findJsonError(settings, () => false);
   if (jsonError !== undefined) throw new ClusterError('invalid-value', `settings.${jsonError.path}: ${jsonError.why}`);
 }
@@ -64,12 +63,6 @@ function subtractFields(value: unknown, fieldsLeft: number, depth: number): numb
     if (left < 0) break;
   }
   return left;
-}
-
-/** Throws `invalid-options` unless all values are strings. The message shows no value, because it may be a secret. */
-export function checkStringMap(option: string, strings: unknown = {}): void {
-  if (isFields(strings) && Object.values(strings).every((text) => typeof text === 'string')) return;
-  throw new ClusterError('invalid-options', `option ${option}: give an object whose values are strings`);
 }
 
 /**
@@ -88,15 +81,15 @@ export function changeEntry(current: DeviceEntry | undefined, change: DeviceEntr
     secrets: changeFields(secrets, withRemovedNotes(secrets, change.secrets)),
     disabled: (change.disabled ?? current?.disabled) === true ? true : undefined,
   });
-  const text = JSON.stringify(entry);
+  const json = JSON.stringify(entry);
   // Encrypted secrets do not count towards the limit. Encryption makes them longer, so an entry that was just within
   // the limit could otherwise never be changed again, not even to disable the device.
   const plain = Object.entries(entry.secrets ?? {}).filter(([name]) => !name.startsWith(sealedMark));
-  const counted = entry.secrets === undefined ? text : JSON.stringify({ ...entry, secrets: Object.fromEntries(plain) });
+  const counted = entry.secrets === undefined ? json : JSON.stringify({ ...entry, secrets: Object.fromEntries(plain) });
   if (utf8Length(counted) > entryBytesMax) {
     throw new ClusterError('too-large', `the entry of a device has at most ${entryBytesMax} bytes`);
   }
-  return current !== undefined && JSON.stringify(current) === text ? current : entry;
+  return current !== undefined && JSON.stringify(current) === json ? current : entry;
 }
 
 /**
@@ -112,7 +105,7 @@ export function sizeOfEntry(entry: DeviceEntry | undefined, wire: DirectoryWire)
 /** Checks whether a change may invalidate existing logins. Adding another secret does not. */
 export function invalidatesLogins(before: DeviceEntry | undefined, { secrets }: DeviceEntry): boolean {
   if (before?.secrets === undefined) return secrets !== undefined;
-  return Object.entries(before.secrets).some(([name, secret]) => secrets?.[name] !== secret);
+  return Object.entries(before.secrets).some(([name, value]) => secrets?.[name] !== value);
 }
 
 function changeFields<T>(

@@ -7,17 +7,17 @@
  *
  * Unless the caller chooses a stream or a bridge, the first two are combined.
  */
-import { findDurationMs } from '../../../config/units.ts';
-import { textToTime } from '../../../base/date-text.ts';
+import type { Resolved } from '../../../config/field.ts';
+import type { historyOptions } from '../api/device-options.ts';
 import { reportTopic } from '../api/device-topic.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
-import { checkOptionNames, optionError } from '../../../base/option-checks.ts';
 import { findTenant, toOwnName } from '../../../base/tenant-names.ts';
 import { matchesPattern, topicToSegments } from '../../../base/topic.ts';
 import { hasFields } from '../../../base/value-paths.ts';
-import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.ts';
+import type { DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.ts';
 import type { StreamInfo, Streams } from '../../../state/streams/api.ts';
 import type { RecordedHistory } from '../api/recorded-history.ts';
+import { checkNotAborted } from './cluster-commands.ts';
 import { nameToRef } from './device-name.ts';
 import { goodValues } from './good-values.ts';
 import { PeriodValues } from './period-values.ts';
@@ -33,21 +33,21 @@ export interface HistorySources {
 }
 
 const pointsMax = 10_000;
-const optionNames: ReadonlySet<string> = new Set(['from', 'to', 'every', 'stream', 'bridge']);
+
+type HistoryRange = Resolved<typeof historyOptions>;
 
 /** Reads past reports of a device. Rejects with `too-large` instead of omitting points. */
 export async function readHistory(
   sources: HistorySources,
   { device: name, edge }: DeviceStatus,
-  options: DeviceHistoryOptions,
+  options: HistoryRange,
   nowMs: number,
 ): Promise<readonly DevicePoint[]> {
-  checkOptionNames(options, optionNames, 'history');
-  const { from, to, every } = options;
-  const toMs = toTime('to', to ?? nowMs + 1, nowMs);
-  const fromMs = toTime('from', from ?? toMs - 3_600_000, nowMs);
-  if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
-  const everyMs = every === undefined ? undefined : toDurationMs('every', every);
+  const { from, to, everyMs, signal } = options;
+  checkNotAborted(signal);
+  const toMs = to?.(nowMs) ?? nowMs + 1;
+  const fromMs = from?.(nowMs) ?? toMs - 3_600_000;
+  if (fromMs > toMs) throw new ClusterError('invalid-options', 'option from: give a time before the option to');
   // An edge is a remote node or cluster that forwards to this one under a topic prefix, such as `/hall1`. Its device
   // `boiler/b1` is called `boiler/hall1/b1` here, but reports on `/hall1/device/boiler/b1/…`. So move the prefix from
   // the id to the topic.
@@ -57,6 +57,7 @@ export async function readHistory(
   const read = await chooseReader(sources, options, device.product, topic);
   const periods = new Map<number, Period>();
   for await (const { timeMs, properties } of read(device, { fromMs, toMs })) {
+    checkNotAborted(signal);
     // Without `every`, each report gets a key of its own.
     const key = everyMs === undefined ? periods.size : timeMs - (timeMs % everyMs);
     const period = periods.get(key) ?? { timeMs: everyMs === undefined ? timeMs : key, values: new PeriodValues() };
@@ -82,7 +83,7 @@ function toPoint({ timeMs, values }: Period): DevicePoint {
 
 async function chooseReader(
   { streams, ofBridge, loadRecorded }: HistorySources,
-  { stream, bridge }: DeviceHistoryOptions,
+  { stream, bridge }: HistoryRange,
   product: string,
   topic: string,
 ): Promise<ReadDeviceHistory> {
@@ -197,19 +198,4 @@ function isHistoryStream(name: string): boolean {
 /** Returns the items that pass a test, or all of them if none does. */
 function filterOrAll<Item>(items: readonly Item[], isPreferred: (item: Item) => boolean): readonly Item[] {
   return items.some(isPreferred) ? items.filter(isPreferred) : items;
-}
-
-/** Parses milliseconds, or a string such as `5m`. Throws `invalid-options`. */
-function toDurationMs(option: string, input: number | string): number {
-  const durationMs = findDurationMs(String(input), 'ms') ?? 0;
-  if (durationMs >= 1) return durationMs;
-  throw optionError(option, 'give a duration, such as 30s, 5m, 2h or 7d', input);
-}
-
-function toTime(option: string, input: Date | number | string, nowMs: number): number {
-  const agoMs = typeof input === 'string' ? findDurationMs(input.replace(/^-/, '')) : undefined;
-  if (agoMs !== undefined) return nowMs - agoMs;
-  const timeMs = typeof input === 'string' && /^\d{4}-/.test(input) ? (textToTime(input) ?? Number.NaN) : Number(input);
-  if (Number.isFinite(timeMs)) return timeMs;
-  throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', input);
 }

@@ -4,10 +4,11 @@
  * response covers can be queried by itself, through `owners`, which waits until it has an owner.
  */
 import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.ts';
-import { ClusterError } from '../../../base/errors.ts';
-import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.ts';
+import type { Resolved } from '../../../config/field.ts';
+import { list, text } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
 import type { DeviceInfo, DevicePage, DeviceState } from '../api.ts';
-import { checkStringMap } from './device-entry.ts';
+import { filterOptions, queryOptions, waitOptions } from '../api/device-options.ts';
 import type { ScopedFilter, ScopedQuery } from './device-info.ts';
 import { toName } from './device-name.ts';
 import type { OwnerCalls, Owners, SlotSelection } from './directory-calls.ts';
@@ -30,48 +31,33 @@ export interface CountFilter extends ScopedFilter {
 
 const states = ['online', 'offline', 'silent', 'unknown'] as const;
 const concurrentSlotsMax = 8;
-const labelsMax = 100;
+/** Only the devices service gives a `scope`, so errors do not suggest it. */
+const scope = list(text({ min: 0 }), { max: 1000, isOld: true });
+const scopedFilter = methodOptions({ ...filterOptions.shape, scope });
+const scopedQuery = methodOptions({ ...queryOptions.shape, scope });
+const scopedWatch = methodOptions({ ...filterOptions.shape, ...waitOptions.shape, scope });
 
-/**
- * Throws `invalid-options` for an invalid filter. Unknown fields are rejected, because a misspelled one would select
- * every device.
- */
-export function checkFilter(filter: ScopedQuery, ...extraFields: readonly string[]): void {
-  checkOptionNames(
-    filter,
-    new Set(['product', 'labels', 'devices', 'parent', 'wanted', 'scope', ...extraFields]),
-    'a device filter',
-  );
-  // The number of labels is limited, because each is compared for each device.
-  if (typeof filter.labels === 'object' && Object.keys(filter.labels ?? {}).length > labelsMax) {
-    throw new ClusterError('invalid-options', `option labels: give at most ${labelsMax} labels`);
-  }
-  checkStringMap('labels', filter.labels);
-  for (const option of ['product', 'parent', 'search', 'after'] as const) {
-    if (typeof (filter[option] ?? '') !== 'string') throw optionError(option, 'give a string', filter[option]);
-  }
-  for (const option of ['devices', 'scope'] as const) {
-    const strings: unknown = filter[option] ?? [];
-    const isValid =
-      Array.isArray(strings) && strings.length <= 1000 && strings.every((text) => typeof text === 'string');
-    if (!isValid) throw optionError(option, 'give a list of at most 1000 strings', strings);
-  }
-  for (const name of filter.devices ?? []) toName(name);
-  checkStates(filter);
+/** Throws `invalid-options` for an invalid filter, and `invalid-value` for an invalid name in it. */
+export function checkFilter(filter: ScopedFilter | undefined, method = 'a device filter'): void {
+  // A filter that is missing by mistake must not select every device.
+  withValidNames(scopedFilter.read(method, filter ?? null));
 }
 
-function checkStates({ state, wanted }: ScopedQuery): void {
-  if (state !== undefined) checkWord('state', state, new Set([...states, 'disconnected', 'refused']));
-  if (wanted !== undefined) checkWord('wanted', wanted, new Set(['in-sync', 'pending', 'refused']));
+/** Reads the options of `devices.watch`. Throws like `checkFilter`. */
+export function readWatchOptions(options: unknown): Resolved<typeof scopedWatch> {
+  return withValidNames(scopedWatch.read('devices.watch', options));
+}
+
+function withValidNames<Filter extends ScopedFilter>(filter: Filter): Filter {
+  for (const name of filter.devices ?? []) toName(name);
+  return filter;
 }
 
 /**
  * Reads a page of devices, sorted by name. Each node is queried once, unless its result ends before the page is full.
  */
 export async function listDevices(sources: ListSources, input: ScopedQuery): Promise<DevicePage> {
-  checkFilter(input, 'state', 'search', 'limit', 'after');
-  const { limit = 100, after: first = '', ...query } = input;
-  checkInteger('limit', limit, 1, 1000);
+  const { limit, after: first = '', ...query } = withValidNames(scopedQuery.read('devices.list', input));
   // Read one device more than the limit, to learn whether there is a next page.
   const found: DeviceInfo[] = [];
   for (let after: string | undefined = first; after !== undefined && found.length <= limit;) {
@@ -116,7 +102,7 @@ function nameOf({ device }: DeviceInfo): string {
 
 /** Counts the devices of each state. */
 export async function countDevices(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
-  checkFilter(filter);
+  checkFilter(filter, 'devices.count');
   return countByState(sources, filter);
 }
 

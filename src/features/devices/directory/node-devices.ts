@@ -15,6 +15,7 @@ import type {
   DirectoryAnswer,
   DirectoryQuestion,
 } from '../api/device.ts';
+import { historyOptions, waitOptions } from '../api/device-options.ts';
 import { toNameLabel } from '../api/display-name.ts';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.ts';
 import type { HostNode } from '../../../host/host-node.ts';
@@ -36,7 +37,8 @@ import type {
   DevicePage,
   DevicePoint,
   DevicePutTrial,
-  Devices,
+  DirectoryMethods,
+  DeviceWaitOptions,
   DeviceState,
   DeviceValues,
   DeviceVerdict,
@@ -65,7 +67,7 @@ import { outcomeToResult } from './command-outcome.ts';
 import { checkEntry } from './device-entry.ts';
 import { type HistorySources, readHistory } from './device-history.ts';
 import { type ScopedFilter, type ScopedQuery, toInfo } from './device-info.ts';
-import { checkFilter, countDevices, listDevices, type ListSources } from './device-lists.ts';
+import { countDevices, listDevices, type ListSources, readWatchOptions } from './device-lists.ts';
 import { findName, nameToRef, refToName, toName } from './device-name.ts';
 import type { DeviceRecord } from './device-record.ts';
 import { DeviceSearch } from './device-search.ts';
@@ -123,7 +125,7 @@ const recentConnectionMs = 60_000;
  * Latest values reach the record with a delay, so reads merge the record with the values that are still pending at the
  * holder or in a backup. The desired state module is loaded lazily, through `desiredLoader`.
  */
-export class NodeDevices implements Devices {
+export class NodeDevices implements DirectoryMethods {
   readonly host: GatewayHost;
   /** Serves the queries of other nodes about this node's records. */
   readonly queries: SlotQueries;
@@ -269,9 +271,8 @@ export class NodeDevices implements Devices {
     return this.#registrations.findCapacity(toClusterName(tenant, ''));
   }
 
-  watch(options: ScopedFilter & { readonly signal?: AbortSignal } = {}): DeviceWatch {
-    checkFilter(options, 'signal');
-    return new DeviceWatch(this.#context, this.#owner, options, this.#watches);
+  watch(options?: ScopedFilter & DeviceWaitOptions): DeviceWatch {
+    return new DeviceWatch(this.#context, this.#owner, readWatchOptions(options), this.#watches);
   }
 
   async put(device: DeviceName, change: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
@@ -340,22 +341,21 @@ export class NodeDevices implements Devices {
     input?: unknown,
     options?: DeviceCommandOptions,
   ): AsyncIterable<NamedOutcome> {
-    return this.#commands.sendAll(filter, planCommand(name, input, options));
+    return this.#commands.sendAll(filter, planCommand(name, input, options, 'devices.commandAll'));
   }
 
-  async result(
-    device: DeviceName,
-    id: string,
-    options?: { readonly signal?: AbortSignal },
-  ): Promise<DeviceCommandResult> {
-    return outcomeToResult(await this.#commands.awaitQueuedOutcome(toName(device), id, options?.signal));
+  async result(device: DeviceName, id: string, options?: DeviceWaitOptions): Promise<DeviceCommandResult> {
+    const { signal } = waitOptions.read('devices.result', options);
+    return outcomeToResult(await this.#commands.awaitQueuedOutcome(toName(device), id, signal));
   }
 
-  async cancel(device: DeviceName, id: string): Promise<boolean> {
+  async cancel(device: DeviceName, id: string, options?: DeviceWaitOptions): Promise<boolean> {
+    const { signal } = waitOptions.read('devices.cancel', options);
+    checkNotAborted(signal);
     const name = toName(device);
     if (typeof id !== 'string') throw optionError('id', 'give the id of a kept command', id);
     await this.#owner.call(name, 'cancel', id);
-    const outcome = await this.#commands.awaitQueuedOutcome(name, id, undefined);
+    const outcome = await this.#commands.awaitQueuedOutcome(name, id, signal);
     return outcome.status === 'failed' && outcome.reason === 'cancelled';
   }
 
@@ -397,8 +397,9 @@ export class NodeDevices implements Devices {
     }
   }
 
-  async history(device: DeviceName, options: DeviceHistoryOptions = {}): Promise<readonly DevicePoint[]> {
-    return readHistory(this.#deps.history, await this.get(device), options, majorityMs(this.#context.clock));
+  async history(device: DeviceName, options?: DeviceHistoryOptions): Promise<readonly DevicePoint[]> {
+    const range = historyOptions.read('devices.history', options);
+    return readHistory(this.#deps.history, await this.get(device), range, majorityMs(this.#context.clock));
   }
 
   async log(device: DeviceName): Promise<readonly DeviceLogEntry[]> {
@@ -503,8 +504,8 @@ export class NodeDevices implements Devices {
   async #toChange(name: string, change: DeviceEntry): Promise<DeviceEntry> {
     checkEntry(name, change);
     const { displayName, ...entry } = change;
-    const product = this.#context.products.find(nameToRef(name).product)?.model;
-    if (entry.settings !== undefined) entry.settings = checkSettings(product, entry.settings);
+    const product = this.#context.products.find(nameToRef(name).product);
+    if (entry.settings !== undefined) entry.settings = checkSettings(product?.model, entry.settings, product?.schemas);
     if (displayName === undefined) return entry;
     const label = toNameLabel((await this.#readRecord(name)).entry?.labels);
     return { ...entry, labels: { ...entry.labels, [label]: displayName } };

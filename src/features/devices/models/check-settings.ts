@@ -2,7 +2,7 @@ import { dataDepthMax } from '../../../base/data.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { describeGiven } from '../../../base/option-checks.ts';
 import { parseExactJson } from '../../../base/parse-json.ts';
-import type { ProductModel, ValueModel } from '../api/product.ts';
+import type { ProductModel, ProductSchemas, ValueModel } from '../api/product.ts';
 import { findOwn } from './document-field.ts';
 import { listNames, ValueCheck } from './value-check.ts';
 
@@ -12,7 +12,11 @@ type Settings = Readonly<Record<string, unknown>>;
  * Validates a change of a device's settings, the configuration values in its directory entry, and converts them to the
  * types that its product declares. Throws `invalid-value` for the first one that does not fit.
  */
-export function checkSettings(product: ProductModel | undefined, settings: Settings): Settings {
+export function checkSettings(
+  product: ProductModel | undefined,
+  settings: Settings,
+  schemas?: ProductSchemas,
+): Settings {
   const models = product?.settings;
   if (models === undefined) return settings;
   // `true` selects the strict check that commands get. The first error is left in `check.firstError`.
@@ -27,7 +31,9 @@ export function checkSettings(product: ProductModel | undefined, settings: Setti
         `the product has no setting ${describeGiven(name)}; ${listNames(models)}`,
       );
     }
-    return [name, check.value(`setting ${name}`, fromString(name, value, model), model)] as const;
+    const converted = check.value(`setting ${name}`, fromString(name, value, model), model);
+    check.refine(`setting ${name}`, converted, schemas?.settings.get(name));
+    return [name, converted] as const;
   });
   if (check.firstError !== undefined) throw new ClusterError('invalid-value', check.firstError);
   return Object.fromEntries(typed);

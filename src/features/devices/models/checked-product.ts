@@ -2,7 +2,7 @@ import { isRecord } from '../../../config/field-errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { describeGiven } from '../../../base/option-checks.ts';
 import type { Counter, Metrics } from '../../../io/metrics/api.ts';
-import type { Checked, Product, ProductModel, Provisioning, ValueModel } from '../api/product.ts';
+import type { Checked, Product, ProductModel, ProductSchemas, Provisioning, ValueModel } from '../api/product.ts';
 import { findProvisioning } from '../provisioning/read-provisioning.ts';
 import { findOwn } from './document-field.ts';
 import { createTimeFinder } from './device-time.ts';
@@ -13,10 +13,12 @@ import { deviceMetrics } from '../device-metrics.ts';
 export interface ProductDeps {
   readonly metrics: Metrics;
   readonly logger: Pick<Logger, 'warn'>;
+  /** The schemas of the contracts that the node has used, by the name of their product. */
+  readonly schemas?: ReadonlyMap<string, ProductSchemas>;
 }
 
-/** What a product counts: invalid messages, fields or events that its model does not list, and refused commands. */
-type CounterName = 'invalid' | 'unknown' | 'commandsRefused';
+/** What a product counts: invalid messages, fields or events that its model does not list, and refused commands and requests. */
+type CounterName = 'invalid' | 'unknown' | 'commandsRefused' | 'requestsRefused';
 
 /** The name of the built-in command, event and property that firmware updates use. A model need not list them. */
 const firmwareName = 'firmware';
@@ -28,6 +30,9 @@ const anyValueModel: ValueModel = { type: 'any' };
  * model, and converts their values to the declared types. An invalid command is always refused. An invalid report or
  * event is counted, and is refused only with `ifInvalid: refuse`. The commands `read` and `write` are built in, and get
  * or set properties.
+ *
+ * If the node has used the product's contract, each check ends with the schema of the value, which may be stricter than
+ * a model can say.
  */
 export class CheckedProduct implements Product {
   readonly model: ProductModel;
@@ -50,6 +55,10 @@ export class CheckedProduct implements Product {
     this.#propertiesModel = { type: 'object', ...(fields && { fields }) };
   }
 
+  get schemas(): ProductSchemas | undefined {
+    return this.#deps.schemas?.get(this.model.name);
+  }
+
   checkReport(
     properties: Readonly<Record<string, unknown>>,
     isPartial = false,
@@ -57,7 +66,9 @@ export class CheckedProduct implements Product {
     // A `ValueCheck` does not throw, but collects its findings. The first argument is `isCommand`: commands are checked
     // strictly, whereas a device may send `null` and fields that the model does not list.
     const check = new ValueCheck(false, isPartial);
-    return this.#toResult(check.fields(properties, this.#propertiesModel), check);
+    const value = check.fields(properties, this.#propertiesModel);
+    check.refineProperties(value, this.schemas?.properties);
+    return this.#toResult(value, check);
   }
 
   checkEvent(event: string, data: unknown): Checked<unknown> {
@@ -66,12 +77,28 @@ export class CheckedProduct implements Product {
     if (eventModel === undefined && this.model.events !== undefined && event !== firmwareName) {
       check.unknownFieldCount += 1;
     }
-    return this.#toResult(eventModel?.data === undefined ? data : check.value(event, data, eventModel.data), check);
+    const value = eventModel?.data === undefined ? data : check.value(event, data, eventModel.data);
+    check.refine(event, value, this.schemas?.events.get(event));
+    return this.#toResult(value, check);
+  }
+
+  checkRequest(name: string, input: unknown): Checked<unknown> {
+    const check = new ValueCheck(false);
+    const { requests } = this.model;
+    const request = findOwn(requests, name);
+    if (request === undefined && requests !== undefined) {
+      check.firstError = this.#describeMissing('request', name, requests);
+    }
+    const value = request?.input === undefined ? input : check.value('input', input, request.input);
+    check.refine('input', value, this.schemas?.requests.get(name)?.input);
+    if (check.firstError !== undefined) this.#count('requestsRefused', 1);
+    return { value, why: check.firstError, isRefused: check.firstError !== undefined };
   }
 
   checkCommand(name: string, input: unknown): Checked<unknown> {
     const check = new ValueCheck(true);
     const value = this.#checkInput(name, input, check);
+    check.refine('input', value, this.schemas?.commands.get(name)?.input);
     if (check.firstError !== undefined) this.#count('commandsRefused', 1);
     return { value, why: check.firstError, isRefused: check.firstError !== undefined };
   }
@@ -118,7 +145,9 @@ export class CheckedProduct implements Product {
       if (property === undefined) check.firstError ??= this.#describeMissing('property', name, properties);
       else if (property.write !== true) check.firstError ??= `${name} is read-only; its model needs write: true`;
     }
-    return check.fields(input, this.#propertiesModel);
+    const values = check.fields(input, this.#propertiesModel);
+    check.refineProperties(values, this.schemas?.properties);
+    return values;
   }
 
   #describeMissing(what: string, name: string, members: Readonly<Record<string, unknown>>): string {

@@ -30,11 +30,11 @@ class DtdlReader {
     for (const [, value] of field.entries()) for (const inner of value.items()) yield* this.index(inner);
   }
 
-  *readInterface(reference: DocumentField, depth: number): Sliced<Required<ThingModel>> {
+  *readInterface(reference: DocumentField, depth: number): Sliced<Required<Omit<ThingModel, 'requests'>>> {
     yield;
     const field = this.#resolve(reference, depth);
     if (!hasType(field, 'Interface')) throw field.at('@type').expected('Interface');
-    const bases: Required<ThingModel>[] = [];
+    const bases: Required<Omit<ThingModel, 'requests'>>[] = [];
     for (const base of field.at('extends').items()) bases.push(yield* this.readInterface(base, depth + 1));
     const properties = bases.flatMap((base) => Object.entries(base.properties));
     const commands = bases.flatMap((base) => Object.entries(base.commands));

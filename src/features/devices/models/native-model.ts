@@ -19,6 +19,7 @@ export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<
     properties: yield* readMembers(root.atAnySpelling('properties'), readValue),
     events: yield* readMembers(root.atAnySpelling('events'), readEvent),
     commands: yield* readMembers(root.atAnySpelling('commands'), readCommand),
+    requests: yield* readMembers(root.atAnySpelling('requests'), readCommand),
     settings: yield* readMembers(root.atAnySpelling('settings'), readValue),
   });
 }
@@ -47,6 +48,7 @@ function* readEvent(field: DocumentField): Sliced<EventModel> {
   });
 }
 
+/** Reads a command or a request, which have the same fields. */
 function* readCommand(field: DocumentField): Sliced<CommandModel> {
   const plainFields = field.fields(commandFields, ['input', 'output']);
   return withoutUndefined({

@@ -42,6 +42,7 @@ export function* readProductInSlices(
     'properties',
     'events',
     'commands',
+    'requests',
     'settings',
     'provisioning',
   ]);
@@ -54,6 +55,7 @@ export function* readProductInSlices(
     properties: merge(imported.properties, native.properties),
     events: merge(imported.events, native.events),
     commands: merge(imported.commands, native.commands),
+    requests: native.requests,
     settings: native.settings,
   });
   // Called only to validate the field.

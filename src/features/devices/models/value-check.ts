@@ -3,8 +3,10 @@ import { findNumber } from '../../../config/read-leaf.ts';
 import { isDate } from '../../../base/data.ts';
 import { describeGiven } from '../../../base/option-checks.ts';
 import { findEpochMs } from '../../../base/time/epoch.ts';
+import type { StandardSchema } from '../../../cluster/bus/schema.ts';
 import type { ValueModel } from '../api/product.ts';
 import { findOwn } from './document-field.ts';
+import { parseValue } from './parse-value.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -59,6 +61,20 @@ export class ValueCheck {
       }
     }
     return copy ?? object;
+  }
+
+  /** Applies the schema of a contract to a value that the model has converted. The schema's output is not used. */
+  refine(name: string, value: unknown, schema: StandardSchema | undefined): void {
+    if (schema !== undefined) this.firstError ??= parseValue(name, value, schema, !this.#isCommand).why;
+  }
+
+  /** Applies `refine` to each property that has a value. A schema cannot check the changed part of an object. */
+  refineProperties(properties: Fields, schemas: ReadonlyMap<string, StandardSchema> | undefined): void {
+    if (schemas === undefined) return;
+    for (const name in properties) {
+      const value = properties[name] ?? undefined;
+      if (value !== undefined && !(this.#isPartial && isRecord(value))) this.refine(name, value, schemas.get(name));
+    }
   }
 
   #convert(value: unknown, model: ValueModel): unknown {

@@ -79,6 +79,16 @@ export const commandFields = fields({
   output: value,
 });
 
+/** A request that devices of a product send. */
+export const requestFields = fields({
+  /** A display name. */
+  title: text(),
+  /** What the device sends. */
+  input: value,
+  /** The response of the back end. It serves as documentation and is not validated. */
+  output: value,
+});
+
 /** A product in a file or a resource. */
 export const productFields = fields({
   /** The name of the product, as used in topics. @defaultValue the name of the file */
@@ -95,6 +105,8 @@ export const productFields = fields({
   events: map(eventFields),
   /** The commands that devices understand, by name. Without it they are not checked. */
   commands: map(commandFields),
+  /** The requests that devices send, by name. Without it they are not checked. */
+  requests: map(requestFields),
   /** The settings that the entry of a device may have, by name. Without it they are not checked. */
   settings: map(value),
   /** Whether a message with an invalid value is accepted and counted, or dropped entirely. @defaultValue `count` */

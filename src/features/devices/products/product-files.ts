@@ -9,7 +9,7 @@ import { finishWithPauses, type Sliced } from '../../../base/time/slices.ts';
 import { createYield } from '../../../base/time/turns.ts';
 import { CheckedProduct } from '../models/checked-product.ts';
 import { readProductInSlices } from '../models/read-product.ts';
-import type { ProductModel } from '../api/product.ts';
+import type { ProductModel, ProductSchemas } from '../api/product.ts';
 import type { ResourceSource } from '../../../state/resources/api.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { readResourceFiles } from '../../../state/resources/api/resource-files.ts';
@@ -54,6 +54,16 @@ export function readSentProducts(clock: Clock, source: ResourceSource): Promise<
 
 /** Adds products to a node. The returned function removes them. */
 export function addProducts(node: HostNode, models: readonly ProductModel[]): Unlisten {
-  const removers = models.map((model) => productsOf(node).add(new CheckedProduct(model, node.parts)));
+  const removers = models.map((model) => productsOf(node).add(createProduct(node, model)));
   return () => removers.forEach((remove) => remove());
+}
+
+/** Adds a product that was read from a contract to a node, together with the schemas of that contract. */
+export function addContract(node: HostNode, model: ProductModel, schemas: ProductSchemas): void {
+  productsOf(node).addContract(createProduct(node, model), schemas);
+}
+
+function createProduct(node: HostNode, model: ProductModel): CheckedProduct {
+  const { metrics, logger } = node.parts;
+  return new CheckedProduct(model, { metrics, logger, schemas: productsOf(node).schemas });
 }

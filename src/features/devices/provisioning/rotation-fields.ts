@@ -1,13 +1,13 @@
-import { duration, secret } from '../../../config/kinds.ts';
 import { flag } from '../../../host/operations/inputs.ts';
+import { rotationOptions } from '../api/rotations.ts';
 
 /** Inputs shared by the rotation of a device secret and of a product secret. */
 export const rotationInputs = {
-  secret: flag('--secret <TEXT>', 'the new secret; a random one by default', secret()),
+  secret: flag('--secret <TEXT>', 'the new secret; a random one by default', rotationOptions.shape.secret),
   overlapMs: flag(
     '--overlap <DURATION>',
     'how long the old secret stays valid; 1d by default',
-    duration({ min: 0, max: '365d' }),
+    rotationOptions.shape.overlapMs,
   ),
 };
 

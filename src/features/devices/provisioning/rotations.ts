@@ -2,14 +2,17 @@
  * Rotation replaces a secret with a new one. The old secret stays valid for an overlap, one day by default, so that
  * devices have time to switch.
  */
-import { fields } from '../../../config/kinds.ts';
-import { read } from '../../../config/read.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { HostNode } from '../../../host/host-node.ts';
-import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.ts';
+import {
+  type DeviceRotationOptions,
+  deviceRotationOptions,
+  type RotatedSecret,
+  type RotationOptions,
+  rotationOptions,
+} from '../api/rotations.ts';
 import { toName } from '../directory/device-name.ts';
 import type { SecretChanges } from '../directory/secrets/secret-changes.ts';
-import { rotationInputs, secretName } from './rotation-fields.ts';
 
 const defaultOverlapMs = 86_400_000;
 /** Maximum length of a secret. A directory entry must hold several old secrets within 16 KiB. */
@@ -24,7 +27,7 @@ export async function rotateDevice(
   device: unknown,
   options: DeviceRotationOptions = {},
 ): Promise<RotatedSecret> {
-  const parsed = read(fields({ name: secretName, ...rotationInputs }), options, { ownerName: 'rotate' });
+  const parsed = deviceRotationOptions.read('devices.rotate', options);
   const { name = 'password', secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
   if (name.includes('\0')) {
     throw new ClusterError('invalid-options', 'option name: give it without the character U+0000');
@@ -40,7 +43,7 @@ export async function rotateProduct(
   product: string,
   options: RotationOptions = {},
 ): Promise<RotatedSecret> {
-  const parsed = read(fields(rotationInputs), options, { ownerName: 'rotateProduct' });
+  const parsed = rotationOptions.read('devices.rotateProduct', options);
   const { secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
   checkSecretLength(secret);
   const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;

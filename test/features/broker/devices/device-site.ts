@@ -42,6 +42,7 @@ export class DeviceSite {
         model: { name, ...policy },
         checkReport: pass,
         checkEvent: (_event, data) => pass(data),
+        checkRequest: (_event, data) => pass(data),
         checkCommand: (command, input) => ({ ...pass(input), isRefused: command === 'wrong' }),
       });
     }

@@ -34,6 +34,7 @@ export async function startFleet({ policy, options, protocol, slots }: FleetSetu
       model: { name: 'p', ...policy },
       checkReport: pass,
       checkEvent: (_event, data) => pass(data),
+      checkRequest: (_name, input) => pass(input),
       checkCommand: (command, input) => ({ ...pass(input), isRefused: command === 'wrong' }),
     });
   }
