@@ -1,10 +1,8 @@
 /** The compiler runs a part of these tests: `npm run types` fails when a line that is marked as an error compiles. */
 import assert from 'node:assert/strict';
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { type ClusterNode, defineRuleStep, type InlineRule, startRules } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { runRuleText } from './cluster-rules.ts';
 
 const from = '/t/{room}';
 const yaml = `
@@ -49,14 +47,11 @@ async function start(): Promise<{ cluster: SimCluster; node: ClusterNode; seen: 
 }
 
 describe('a rule that is given as an object', () => {
-  it('does what its twin in a file does', async () => {
-    using directory = mkdtempDisposableSync(join(tmpdir(), 'scalebus-rules-'));
-    const file = join(directory.path, 'hot.yaml');
-    writeFileSync(file, yaml);
+  it('does what its twin in YAML does', async () => {
     const outputs: unknown[][] = [];
-    for (const source of [file, hot]) {
+    for (const source of [yaml, hot]) {
       const { cluster, node, seen } = await start();
-      await cluster.settle(startRules(node, [source]));
+      await cluster.settle<unknown>(typeof source === 'string' ? runRuleText(node, source) : startRules(node, [source]));
       for (const [value, durationMs] of [
         [31, 1000],
         [20, 3000],
