@@ -1,5 +1,6 @@
 /** The compiler runs a part of these tests: `npm run types` fails when a line that is marked as an error compiles. */
 import assert from 'node:assert/strict';
+import { readField } from '../../../src/base/errors.ts';
 import { type ClusterNode, defineRuleStep, type InlineRule, startRules } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 import { runRuleText } from './cluster-rules.ts';
@@ -38,10 +39,10 @@ export async function mistakes(node: ClusterNode): Promise<void> {
   await startRules(node, [{ name: 'r', from, window: 5000 }]);
 }
 
-async function start(): Promise<{ cluster: SimCluster; node: ClusterNode; seen: unknown[] }> {
+async function start(): Promise<{ cluster: SimCluster; node: ClusterNode; seen: [string, unknown][] }> {
   const cluster = new SimCluster(1, ['a']);
   const node = await cluster.settle(cluster.start('a'));
-  const seen: unknown[] = [];
+  const seen: [string, unknown][] = [];
   node.bus.subscribe(['/hot/*', '/cool/*'], ({ topic, value }) => seen.push([topic, value]));
   return { cluster, node, seen };
 }
@@ -51,7 +52,9 @@ describe('a rule that is given as an object', () => {
     const outputs: unknown[][] = [];
     for (const source of [yaml, hot]) {
       const { cluster, node, seen } = await start();
-      await cluster.settle<unknown>(typeof source === 'string' ? runRuleText(node, source) : startRules(node, [source]));
+      await cluster.settle<unknown>(
+        typeof source === 'string' ? runRuleText(node, source) : startRules(node, [source]),
+      );
       for (const [value, durationMs] of [
         [31, 1000],
         [20, 3000],
@@ -61,7 +64,7 @@ describe('a rule that is given as an object', () => {
         node.bus.publish('/t/a', value);
         await cluster.pass(durationMs);
       }
-      outputs.push(seen);
+      outputs.push(seen.map(([topic, alarm]) => [topic, readField(alarm, 'value')]));
     }
     const value = { room: 'a', text: 'a: b', count: 1, none: null };
     const expected = [

@@ -224,12 +224,13 @@ describe('a product in TypeScript', () => {
   });
 
   it('refuses a wrong definition', () => {
-    for (const [name, parts, message] of [
+    const cases: readonly (readonly [string, object, RegExp])[] = [
       ['a/b', {}, /the name of a product/],
       ['p', { comands: {} }, /did you mean commands/],
       ['p', { properties: { a: 'number' } }, /properties\.a: give a schema/],
       ['p', { commands: { a: { inptu: z.number() } } }, /did you mean input/],
-    ] as const) {
+    ];
+    for (const [name, parts, message] of cases) {
       assert.throws(() => defineProduct(name, parts), { code: 'invalid-options', message });
     }
   });
