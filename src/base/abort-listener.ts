@@ -29,6 +29,24 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSource): Prom
   });
 }
 
+/** Opens something unless the signal is aborted first. What opens after the abort is closed again. */
+export async function openUnlessAborted<T>(
+  signal: AbortSource | undefined,
+  open: () => Promise<T>,
+  close: (opened: T) => Promise<void>,
+): Promise<T> {
+  if (signal === undefined) return open();
+  if (signal.aborted) throw ClusterError.from(signal.reason, 'cancelled');
+  const opening = open();
+  try {
+    return await unlessAborted(opening, signal);
+  } catch (error) {
+    // The caller has its error, and nobody is left to hear of a second one.
+    void Promise.allSettled([opening.then(close)]);
+    throw error;
+  }
+}
+
 /**
  * A listener of an AbortSignal that shares one event listener with all others on that signal. With an event listener
  * for each call, Node warns of a memory leak at the eleventh, and each further one takes longer to add.

@@ -18,8 +18,8 @@ import { NodeLogger } from '../node/telemetry/node-logger.ts';
 import { ConsoleToken } from './access/console-token.ts';
 import { checkRunning } from '../host/running-node.ts';
 
-/** The console of one node. */
-export interface NodeConsole {
+/** The console of one node. `await using` stops it. */
+export interface NodeConsole extends AsyncDisposable {
   /** `http://host:port/`. Throws `not-started` before `start` has resolved. */
   readonly url: string;
   /** The link that logs in with `token`, or `url` if the console has another login. Throws like `url`. */
@@ -123,6 +123,10 @@ class ConsoleOnNode implements NodeConsole {
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {

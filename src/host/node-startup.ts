@@ -2,8 +2,14 @@ import { after, type Clock } from '../base/clock.ts';
 import { ClusterError, errorText, withoutCode } from '../base/errors.ts';
 import { Listeners, type Unlisten } from '../base/listeners.ts';
 import type { Logger } from '../base/logger.ts';
-import { checkInteger, optionError } from '../base/option-checks.ts';
+import { optionError } from '../base/option-checks.ts';
 import { isThenable } from '../base/thenable.ts';
+import type { Duration } from '../config/units.ts';
+import type { Given } from '../config/field.ts';
+import { duration } from '../config/kinds.ts';
+import { readArgument } from '../config/method-options.ts';
+import { onAbort } from '../base/abort-listener.ts';
+import { waitOptions } from './method-options.ts';
 import type { Startup, StartupPart } from './startup.ts';
 
 /**
@@ -23,9 +29,9 @@ export class NodeStartup implements Startup {
     this.#logger = deps.logger;
   }
 
-  add(name: string, ready: Promise<unknown>, timeoutMs = 60_000): void {
+  add(name: string, ready: Promise<unknown>, timeout: Duration | number = 60_000): void {
     if (!isThenable(ready)) throw optionError(`the part ${name}`, 'give a promise', ready);
-    checkInteger('timeoutMs', timeoutMs, 1, 86_400_000);
+    const timeoutMs = readArgument('timeout', duration({ max: '1d' }), timeout);
     const entry: { part: StartupPart } = { part: { name, state: 'starting' } };
     const update = (part: StartupPart): void => {
       // Ignore the result of a part that a later `add` with the same name has replaced.
@@ -51,16 +57,20 @@ export class NodeStartup implements Startup {
     return Array.from(this.#parts.values(), ({ part }) => part);
   }
 
-  whenReady(): Promise<void> {
+  whenReady(options?: Given<typeof waitOptions>): Promise<void> {
     return new Promise((resolve, reject) => {
+      const { signal } = waitOptions.read('startup.whenReady', options);
+      let unlistenAbort: Unlisten | undefined;
       const check = (): void => {
-        const error = this.#findError();
+        const error = signal?.aborted === true ? ClusterError.from(signal.reason, 'cancelled') : this.#findError();
         if (error === undefined && this.parts().some(({ state }) => state === 'starting')) return;
         unlisten();
+        unlistenAbort?.();
         if (error === undefined) resolve();
         else reject(error);
       };
       const unlisten = this.#changes.add(check);
+      unlistenAbort = signal && onAbort(signal, check);
       check();
     });
   }

@@ -3,6 +3,9 @@ import type { Member } from '../cluster/membership/api.ts';
 import { noContexts } from '../cluster/rpc/node-contexts.ts';
 import { bytes } from '../config/kinds.ts';
 import { read } from '../config/read.ts';
+import type { Given } from '../config/field.ts';
+import { unlessAborted } from '../base/abort-listener.ts';
+import { startOptions } from '../host/method-options.ts';
 import { metricsToText } from '../io/metrics/metrics-text.ts';
 import { ProcessMetrics } from '../io/metrics/process-metrics.ts';
 import { createOptionSources } from './core-environment.ts';
@@ -92,11 +95,27 @@ export class AssembledCore<Options extends ResolvedCoreOptions> implements CoreN
     return metrics instanceof ProcessMetrics ? metricsToText(metrics.snapshot()) : '';
   }
 
-  start(): Promise<void> {
-    return this.#host.start();
+  start(options?: Given<typeof startOptions>): Promise<void> {
+    return options === undefined ? this.#host.start() : this.#startUnlessAborted(options);
   }
 
   stop(): Promise<void> {
     return this.#host.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #startUnlessAborted(options: Given<typeof startOptions>): Promise<void> {
+    const { signal } = startOptions.read('node.start', options);
+    const started = this.#host.start();
+    if (signal === undefined || this.state !== 'starting') return started;
+    try {
+      return await unlessAborted(started, signal);
+    } catch (error) {
+      if (signal.aborted) await this.stop();
+      throw error;
+    }
   }
 }

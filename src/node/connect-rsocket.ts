@@ -16,34 +16,41 @@ import { createPlainMsgpackCodec } from '../io/codec/plain-msgpack-codec.ts';
 import { findAddress } from '../base/address.ts';
 import { ClusterError } from '../base/errors.ts';
 import { waitMaxMs } from '../base/limits.ts';
-import { checkFunction, checkNumber, checkOptionNames, checkWord, optionError } from '../base/option-checks.ts';
+import { optionError } from '../base/option-checks.ts';
 import { textToBytes } from '../base/text.ts';
+import { callback, choice, code, duration, having } from '../config/kinds.ts';
+import { methodOptions, signal } from '../config/method-options.ts';
+import type { Given, Resolved } from '../config/field.ts';
+import { openUnlessAborted } from '../base/abort-listener.ts';
 import type { Connection, Connections } from '../io/transport/connections.ts';
 import type { Link } from '../cluster/link/api.ts';
 import { GuestContext } from '../cluster/rpc/guest-context.ts';
 import { createNodeEnvironment, createOptionSources } from './node-environment.ts';
 import { resolveNodeOptions } from './options/node-options.ts';
 
-/** Options of `connectRsocket`. */
-export interface RsocketServerOptions {
+const serverOptions = methodOptions({
   /** The address of the server as `host:port` for TCP without TLS, or as a `ws://` or `wss://` URL. */
-  readonly address: string;
+  address: having(code<string>('host:port, [ipv6]:port or ws://host:port/path', isServerAddress), { required: true }),
   /**
    * How a call names its method. `composite` is RSocket's standard, which Spring uses. `scalecube` is for ScaleCube
-   * services, and
-   * `scalecube-json` for those that encode headers with Jackson. @defaultValue 'composite'
+   * services, and `scalecube-json` for those that encode headers with Jackson.
    */
-  readonly metadata?: 'composite' | 'scalecube' | 'scalecube-json';
-  /** How values are encoded. Methods with `raw` send their bytes as they are. @defaultValue 'json' */
-  readonly codec?: 'json' | 'msgpack';
+  metadata: choice(['composite', 'scalecube', 'scalecube-json'], { defaultValue: 'composite' }),
+  /** How values are encoded. Methods with `raw` send their bytes as they are. */
+  codec: choice(['json', 'msgpack'], { defaultValue: 'json' }),
   /** Makes the routing tag of a method, 1 to 255 bytes. @defaultValue `service/method` */
-  readonly route?: ForeignRoute;
-  /** Time for the connection to open, in milliseconds. 500 to 10000 is sensible. @defaultValue 2000 */
-  readonly timeoutMs?: number;
-}
+  route: callback<ForeignRoute>(),
+  /** Time for the connection to open. 500ms to 10s is sensible. */
+  timeoutMs: duration({ defaultValue: '2s', max: waitMaxMs, hasFractions: true }),
+  /** Ends the wait for the connection with `cancelled`. It has no effect on an open connection. */
+  signal: signal(),
+});
 
-/** A connection to an RSocket server in any language. */
-export interface RsocketServer {
+/** Options of `connectRsocket`. */
+export interface RsocketServerOptions extends Given<typeof serverOptions> {}
+
+/** A connection to an RSocket server in any language. `await using` closes it. */
+export interface RsocketServer extends AsyncDisposable {
   readonly address: string;
   /** False after the connection is lost. Calls then fail with `unavailable`, and the program must connect again. */
   readonly up: boolean;
@@ -63,8 +70,16 @@ export interface RsocketServer {
 
 /** Connects to an RSocket server. Rejects with `unavailable` or `invalid-options`. */
 export async function connectRsocket(options: RsocketServerOptions): Promise<RsocketServer> {
-  checkServerOptions(options);
-  const { address, timeoutMs = 2000, route = defaultRoute, metadata = 'composite' } = options;
+  const settings = serverOptions.read('connectRsocket', options);
+  return openUnlessAborted(
+    settings.signal,
+    () => open(settings),
+    (server) => server.stop(),
+  );
+}
+
+async function open(options: Resolved<typeof serverOptions>): Promise<RsocketServer> {
+  const { address, timeoutMs, route = defaultRoute, metadata } = options;
   // The client reuses the RPC layer of a node, set up as a guest (a non-member) whose only peer is the server.
   const environment = createNodeEnvironment({}, resolveNodeOptions({ name: 'guest' }, createOptionSources()));
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
@@ -120,27 +135,9 @@ function isWebsocketUrl(address: string): boolean {
   return /^wss?:\/\/[^#]+$/.test(address) && URL.canParse(address);
 }
 
-function checkServerOptions(options: RsocketServerOptions): void {
-  checkOptionNames(options, optionNames, 'connectRsocket');
-  const { address, codec, metadata, route, timeoutMs } = options;
-  if (typeof address !== 'string' || (!isWebsocketUrl(address) && findAddress(address) === undefined)) {
-    throw optionError('address', 'give host:port, [ipv6]:port or ws://host:port/path', address);
-  }
-  if (codec !== undefined) checkWord('codec', codec, codecNames);
-  if (metadata !== undefined) checkWord('metadata', metadata, metadataNames);
-  if (route !== undefined) checkFunction('route', route);
-  if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 1, waitMaxMs);
+function isServerAddress(address: unknown): boolean {
+  return typeof address === 'string' && (isWebsocketUrl(address) || findAddress(address) !== undefined);
 }
-
-const optionNames: ReadonlySet<string> = new Set<keyof RsocketServerOptions>([
-  'address',
-  'codec',
-  'metadata',
-  'route',
-  'timeoutMs',
-]);
-const metadataNames: ReadonlySet<string> = new Set(['composite', 'scalecube', 'scalecube-json']);
-const codecNames: ReadonlySet<string> = new Set(['json', 'msgpack']);
 
 function defaultRoute(service: string, method: string): string {
   return `${service}/${method}`;
@@ -180,6 +177,10 @@ class ConnectedServer implements RsocketServer {
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   #checkRouteLength(service: string, method: string): void {

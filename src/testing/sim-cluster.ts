@@ -23,6 +23,8 @@ import { lan } from '../cluster/membership/node-profiles.ts';
 import { NodeLogger } from '../node/telemetry/node-logger.ts';
 import { noMetrics } from '../io/metrics/no-metrics.ts';
 import type { Secrets } from '../base/secrets.ts';
+import type { Duration } from '../config/units.ts';
+import { readSimulatedTime } from './simulated-time.ts';
 import { openDataDirectory } from '../io/storage/data-directory.ts';
 import { simulatedProcessInfo } from './registry-test-client.ts';
 import { SimNetwork } from './sim-network.ts';
@@ -45,7 +47,7 @@ export function withReplication(names: readonly string[]): NodeOptions {
 }
 
 /** Whole nodes on simulated machines, built by the same code as in production. */
-export class SimCluster {
+export class SimCluster implements AsyncDisposable {
   readonly simulator: Simulator;
   readonly network: SimNetwork;
   /**
@@ -174,22 +176,23 @@ export class SimCluster {
   }
 
   /**
-   * Lets simulated time pass until the promise settles. Throws `deadline-exceeded` if that takes longer than `maxMs`.
+   * Lets simulated time pass until the promise settles. Throws `deadline-exceeded` if that takes longer than `timeout`.
    */
-  async settle<T>(promise: Promise<T>, maxMs: number = defaultTimeoutMs): Promise<T> {
+  async settle<T>(promise: Promise<T>, timeout: Duration | number = defaultTimeoutMs): Promise<T> {
     let settled = false;
     const markSettled = (): void => {
       settled = true;
     };
     promise.then(markSettled, markSettled);
-    await this.until(() => settled, maxMs);
+    await this.until(() => settled, timeout);
     return promise;
   }
 
   /**
-   * Lets simulated time pass until the condition is true. Throws `deadline-exceeded` if that takes longer than `maxMs`.
+   * Lets simulated time pass until the condition is true. Throws `deadline-exceeded` if that takes longer than `timeout`.
    */
-  async until(condition: () => boolean, maxMs: number = defaultTimeoutMs): Promise<void> {
+  async until(condition: () => boolean, timeout: Duration | number = defaultTimeoutMs): Promise<void> {
+    const maxMs = readSimulatedTime(timeout);
     if (await this.simulator.runUntil(condition, maxMs)) return;
     throw new ClusterError(
       'deadline-exceeded',
@@ -198,8 +201,13 @@ export class SimCluster {
   }
 
   /** Lets simulated time pass. */
-  async pass(durationMs: number): Promise<void> {
-    await this.simulator.runUntil(() => false, durationMs);
+  async pass(time: Duration | number): Promise<void> {
+    await this.simulator.runUntil(() => false, readSimulatedTime(time));
+  }
+
+  /** Shuts the running nodes down gracefully, at the end of an `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.settle(Promise.all(this.running.map((name) => this.stop(name))), '10m');
   }
 
   #chooseRegistry(candidates: readonly string[], options: NodeOptions): Pick<NodeOptions, 'registry' | 'copies'> {

@@ -4,27 +4,40 @@
  */
 import type { ArrivalKind, DialFate, NetworkConditions } from '../io/transport/network-conditions.ts';
 import { drawUnit, type Random } from '../base/random.ts';
+import { duration, number, size } from '../config/kinds.ts';
+import { methodOptions } from '../config/method-options.ts';
+import type { Given, Resolved } from '../config/field.ts';
 import type { SimHost } from './simulator-host.ts';
 import type { Simulator } from './simulator.ts';
+
+const share = number({ min: 0, max: 100 });
+const delay = duration({ min: 0, hasFractions: true });
 
 /**
  * Faults of the traffic from one machine to another. Delay and loss also apply to connections, where lost data is
  * retransmitted and therefore arrives late.
  */
-export interface EdgeFaults {
-  readonly lossPercent: number;
-  /** Each delay is drawn between `delayMinMs` and `delayMaxMs`. If they differ, datagrams can overtake each other. */
-  readonly delayMinMs: number;
-  readonly delayMaxMs: number;
-  /** This share of datagrams is delayed by another `reorderMs`. */
-  readonly reorderPercent: number;
-  readonly reorderMs: number;
-  readonly duplicatePercent: number;
+const faultOptions = methodOptions({
+  /** The share of the traffic that is lost. */
+  lossPercent: share,
+  /** Each delay is drawn between `delayMin` and `delayMax`. If they differ, datagrams can overtake each other. */
+  delayMinMs: delay,
+  /** The longest delay. */
+  delayMaxMs: delay,
+  /** This share of datagrams is delayed by another `reorder`. */
+  reorderPercent: share,
+  /** The further delay of a reordered datagram. */
+  reorderMs: delay,
+  /** The share of datagrams that arrive twice. */
+  duplicatePercent: share,
   /** Longer datagrams are lost. */
-  readonly mtuBytes: number;
+  mtuBytes: size({ min: 0 }),
   /** Connections deliver chunks of 1 to this many bytes. 0 delivers each write as a whole. */
-  readonly chunkBytesMax: number;
-}
+  chunkBytesMax: size({ min: 0 }),
+});
+
+/** All faults of the traffic from one machine to another. */
+export interface EdgeFaults extends Required<Resolved<typeof faultOptions>> {}
 
 /** A quiet local network: 0.2 to 1 ms delay, no losses. */
 export const quietEdge: EdgeFaults = {
@@ -119,14 +132,14 @@ export class SimFaults implements NetworkConditions {
   }
 
   /** Changes the faults between all machines that have no faults of their own. */
-  setEverywhere(faults: Partial<EdgeFaults>): void {
-    this.#defaultEdgeFaults = { ...this.#defaultEdgeFaults, ...faults };
+  setEverywhere(faults: Given<typeof faultOptions>): void {
+    this.#defaultEdgeFaults = { ...this.#defaultEdgeFaults, ...faultOptions.read('faults.setEverywhere', faults) };
   }
 
   /** Sets the faults from one machine to another. Omitted fields keep their current values. */
-  setEdge(from: string, to: string, faults: Partial<EdgeFaults>): void {
+  setEdge(from: string, to: string, faults: Given<typeof faultOptions>): void {
     const edges = this.#edges.get(from) ?? new Map<string, EdgeFaults>();
-    edges.set(to, { ...(edges.get(to) ?? this.#defaultEdgeFaults), ...faults });
+    edges.set(to, { ...(edges.get(to) ?? this.#defaultEdgeFaults), ...faultOptions.read('faults.setEdge', faults) });
     this.#edges.set(from, edges);
   }
 

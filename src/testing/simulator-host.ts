@@ -2,6 +2,8 @@ import type { ArrivalKind } from '../io/transport/network-conditions.ts';
 import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../base/clock.ts';
 import type { Random } from '../base/random.ts';
 import { machineToWallMs } from '../base/time/cautious-time.ts';
+import type { Duration } from '../config/units.ts';
+import { readSimulatedTime } from './simulated-time.ts';
 import type { Simulator } from './simulator.ts';
 
 /** Options of a simulated machine. */
@@ -147,8 +149,8 @@ export class SimHost {
   }
 
   /** Blocks the event loop inside a callback of this phase. */
-  stall(durationMs: number, phase: StallPhase): void {
-    this.spend(durationMs);
+  stall(time: Duration | number, phase: StallPhase): void {
+    this.spend(readSimulatedTime(time));
     // Measured in Node 20: after a stall in a timer, packets always came first; after one in an immediate, timers;
     // after one in I/O, timers in 76 of 100 cases.
     if (phase === 'timer' || (phase === 'io' && this.#random.below(100) >= 76)) this.#enterArrivals();
@@ -159,8 +161,8 @@ export class SimHost {
    * Stops and continues the process, like SIGSTOP and SIGCONT. It usually sleeps while waiting for packets, so
    * packets come first afterwards.
    */
-  pause(durationMs: number): void {
-    this.spend(durationMs);
+  pause(time: Duration | number): void {
+    this.spend(readSimulatedTime(time));
     this.#enterArrivals();
   }
 

@@ -143,6 +143,10 @@ export class FakeGuest implements GuestNode {
     return Promise.resolve();
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   #answer<T>(asked: unknown[], answer: T): Promise<T> {
     this.asked.push(asked);
     if (this.error !== undefined) return Promise.reject(this.error);

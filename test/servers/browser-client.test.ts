@@ -22,7 +22,7 @@ describe('scalebus/browser in Chromium', () => {
       write: false,
     });
     const script = outputFiles[0]?.text ?? '';
-    ok(gzipSync(script).length < 9300);
+    ok(gzipSync(script).length < 10_400);
     let html = readNamedBlock('docs/guide/clients.md', 'page');
     const site = createServer(({ url }, response) => {
       response

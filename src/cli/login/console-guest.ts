@@ -70,6 +70,7 @@ export async function connectConsole(
     invoke,
     invokeStream: (service, method, input, options) => relayStream({ ...toCall(service, method, input), ...options }),
     stop: async () => client.stop(),
+    [Symbol.asyncDispose]: async () => client.stop(),
   } satisfies Untyped<GuestNode>;
 }
 

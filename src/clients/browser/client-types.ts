@@ -1,5 +1,6 @@
 import type { ContractMethods, MethodDefinition, MethodInput, ServiceContract } from '../../cluster/rpc/contract.ts';
 import type { ClusterError } from '../../base/errors.ts';
+import type { Duration } from '../../config/units.ts';
 import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
 import type { History } from '../../features/history/api.ts';
 
@@ -37,7 +38,9 @@ export interface BrowserOptions {
 
 /** Options of a call or a stream. */
 export interface BrowserCallOptions {
-  /** Milliseconds until the call fails with `deadline-exceeded`. @defaultValue 10000; a stream has no limit */
+  /** The time until the call fails with `deadline-exceeded`. @defaultValue '10s'; a stream has no limit */
+  readonly timeout?: Duration;
+  /** `timeout` in milliseconds. */
   readonly timeoutMs?: number;
   /** Cancels the call or the stream. */
   readonly signal?: AbortSignal;
@@ -47,8 +50,8 @@ export interface BrowserCallOptions {
   readonly idempotencyKey?: string;
 }
 
-/** A subscription. It continues after a reconnect. */
-export interface BrowserSubscription {
+/** A subscription. It continues after a reconnect. `using` stops it. */
+export interface BrowserSubscription extends Disposable {
   /**
    * Resolves when the nodes know it. Rejects with `unauthorized` or `invalid-topic`, and with `cancelled` if it was
    * stopped before.
@@ -73,9 +76,9 @@ type EventOptions = Pick<PublishOptions, 'headers' | 'key'>;
 
 /**
  * A connection to a node. Nothing is sent twice or late: without a connection, everything but `subscribe` rejects with
- * `unavailable`.
+ * `unavailable`. `using` closes it.
  */
-export interface BrowserClient {
+export interface BrowserClient extends Disposable {
   readonly state: BrowserState;
   /** Subscribes to topics. `onGap` reports missed events, with their number if it is known. */
   subscribe(
@@ -84,6 +87,8 @@ export interface BrowserClient {
     options?: {
       /** Called when events were missed, with their number if it is known. */
       readonly onGap?: (count: number | undefined) => void;
+      /** Stops the subscription. */
+      readonly signal?: AbortSignal;
     },
   ): BrowserSubscription;
   publish(topic: string, value: unknown, options?: EventOptions): Promise<Receipt>;

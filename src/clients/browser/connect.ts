@@ -4,8 +4,9 @@ import { base64ToBytes } from '../../base/base64.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import { closableGenerator, readUntil } from '../../base/closable-items.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
-import { checkFunction, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { checkFunction, optionError } from '../../base/option-checks.ts';
 import { type Backoff, retryDelayMs } from '../../base/time/backoff.ts';
+import { checkOptionNames } from '../../config/option-names.ts';
 import type {
   BrowserCallOptions,
   BrowserClient,
@@ -62,6 +63,7 @@ function toSocketUrl(url: string): string {
   return `${origin.replace(/^http/, 'ws')}${pathname.replace(/\/?(?:api\/socket)?$/, '/api/socket')}`;
 }
 
+const waitNames = ['timeout', 'timeoutMs', 'signal'];
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 const jitterRandom = { below: (bound: number): number => Math.floor(Math.random() * bound) };
 
@@ -97,7 +99,7 @@ class Client implements BrowserClient {
 
   readonly subscribe: BrowserClient['subscribe'] = (topic, handler, options = {}) => {
     checkFunction('the handler', handler);
-    checkOptionNames(options, new Set(['onGap']), 'subscribe');
+    checkOptionNames(options, new Set(['onGap', 'signal']), 'client.subscribe');
     if (this.state === 'closed') throw this.#notConnected();
     let settleReady: ((error?: ClusterError) => void) | undefined;
     const readyOutcome = new Promise<ClusterError | undefined>((resolve) => void (settleReady = resolve));
@@ -106,6 +108,7 @@ class Client implements BrowserClient {
     let detach: (() => void) | undefined;
     const stop = (): void => {
       this.#subscriptions.delete(subscription);
+      options.signal?.removeEventListener('abort', stop);
       detach?.();
       settleReady?.(new ClusterError('cancelled', 'the subscription was stopped'));
     };
@@ -139,26 +142,28 @@ class Client implements BrowserClient {
     const subscription = { attach, stop };
     if (this.state === 'connected') attach();
     this.#subscriptions.add(subscription);
+    if (options.signal?.aborted === true) stop();
+    else options.signal?.addEventListener('abort', stop);
     const ready = async (): Promise<void> => {
       isReadyAwaited = true;
       const error = await readyOutcome;
       if (error !== undefined) throw error;
     };
-    return { ready, stop };
+    return { ready, stop, [Symbol.dispose]: stop };
   };
 
   readonly publish: BrowserClient['publish'] = async (topic, value, options) =>
-    requestOnce(this.#requireLink(options, 'headers', 'key'), { ...options, type: 'publish', topic, value });
+    requestOnce(this.#requireLink('publish', options, 'headers', 'key'), { ...options, type: 'publish', topic, value });
 
   readonly request: BrowserClient['request'] = async (topic, value, options) =>
     requestOnce(
-      this.#requireLink(options, 'headers', 'key', 'timeoutMs', 'signal'),
+      this.#requireLink('request', options, 'headers', 'key', ...waitNames),
       { type: 'request', topic, value },
       options,
     );
 
   readonly call: BrowserClient['call'] = async (service, method, input, options) => {
-    const link = this.#requireLink(options, 'node', 'timeoutMs', 'signal', 'idempotencyKey');
+    const link = this.#requireLink('call', options, 'node', ...waitNames, 'idempotencyKey');
     const type = options?.idempotencyKey === undefined ? 'call' : 'keyed-call';
     return requestOnce(link, { type, service, method, input }, options);
   };
@@ -170,7 +175,7 @@ class Client implements BrowserClient {
   }
 
   async *#readMany(request: object, closed: CancelToken, options?: BrowserCallOptions): AsyncGenerator {
-    yield* requestStream(this.#requireLink(options, 'node', 'timeoutMs', 'signal'), request, closed, options);
+    yield* requestStream(this.#requireLink('stream', options, 'node', ...waitNames), request, closed, options);
   }
 
   service<Methods extends ContractMethods>({ name, methods }: ServiceContract<Methods>): BrowserService<Methods> {
@@ -197,6 +202,10 @@ class Client implements BrowserClient {
 
   close(): void {
     this.#close(undefined);
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
   }
 
   #close(error: ClusterError | undefined): void {
@@ -246,8 +255,8 @@ class Client implements BrowserClient {
   }
 
   /** Validates the option names, and returns the link. Throws if the client is not connected. */
-  #requireLink(options: object | undefined, ...names: string[]): SocketLink {
-    if (options !== undefined) checkOptionNames(options, new Set(names), 'this method');
+  #requireLink(method: string, options: object | undefined, ...names: string[]): SocketLink {
+    if (options !== undefined) checkOptionNames(options, new Set(names), `client.${method}`);
     if (this.state !== 'connected') throw this.#notConnected();
     return this.#link;
   }

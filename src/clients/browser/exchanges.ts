@@ -4,6 +4,8 @@
  */
 import type { CancelToken } from '../../base/cancel.ts';
 import { ClusterError } from '../../base/errors.ts';
+import { findGivenDurationMs } from '../../config/units.ts';
+import { optionError } from '../../base/option-checks.ts';
 import type { BrowserCallOptions } from './client-types.ts';
 import type { Receiver, SocketLink } from './socket-link.ts';
 
@@ -12,13 +14,19 @@ const graceMs = 1000;
 /** Number of items after which more credit is granted. It is half of what the node may send ahead. */
 const creditStep = 32;
 
+/** The options of a request, with the timeout in milliseconds only. */
+type SentOptions = Omit<BrowserCallOptions, 'timeout' | 'timeoutMs'> & {
+  readonly timeout: undefined;
+  readonly timeoutMs: number | undefined;
+};
+
 /** Sends a request that has one response. */
 export function requestOnce<T>(link: SocketLink, request: object, options: BrowserCallOptions = {}): Promise<T> {
   return new Promise((resolve, fail) => {
     startRequest(
       link,
       request,
-      { ...options, timeoutMs: options.timeoutMs ?? 10_000 },
+      { ...options, timeout: undefined, timeoutMs: findTimeoutMs(options) ?? 10_000 },
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the request decides the type of its response
       { take: ({ value }) => resolve(value as T), fail },
     );
@@ -42,7 +50,12 @@ export async function* requestStream(
     wake?.();
   };
   const waitForMessage = (resolve: () => void): void => void (wake = resolve);
-  const { id, stop } = startRequest(link, request, options, { take: enqueue, fail: enqueue });
+  const { id, stop } = startRequest(
+    link,
+    request,
+    { ...options, timeout: undefined, timeoutMs: findTimeoutMs(options) },
+    { take: enqueue, fail: enqueue },
+  );
   closed.listen(() => enqueue({ type: 'end', value: undefined }));
   try {
     for (let count = 1; ; count += 1) {
@@ -62,7 +75,7 @@ export async function* requestStream(
 function startRequest(
   link: SocketLink,
   request: object,
-  { signal, ...options }: BrowserCallOptions,
+  { signal, ...options }: SentOptions,
   receiver: Receiver,
 ): { id: number; stop: () => void } {
   if (signal?.aborted === true) throw createCancelledError();
@@ -90,6 +103,13 @@ function startRequest(
   const timer = timeoutMs === undefined ? undefined : setTimeout(expire, Math.min(timeoutMs + graceMs, 2 ** 31 - 1));
   signal?.addEventListener('abort', abort);
   return { id, stop };
+}
+
+function findTimeoutMs({ timeout, timeoutMs }: BrowserCallOptions): number | undefined {
+  if (timeout === undefined) return timeoutMs;
+  const ms = timeoutMs === undefined ? findGivenDurationMs(timeout) : undefined;
+  if (ms === undefined) throw optionError('option timeout', 'give one time with a unit, such as 2s', timeout);
+  return Math.ceil(ms);
 }
 
 function createCancelledError(): ClusterError {

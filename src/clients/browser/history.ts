@@ -1,3 +1,4 @@
+import { toSentTime } from '../../features/history/api/sent-times.ts';
 import { defineService, call, stream } from '../../cluster/rpc/contract.ts';
 import type {
   HistoryAnswer,
@@ -40,5 +41,7 @@ function toCallArguments(
   { signal, ...input }: HistoryRange,
   options: BrowserCallOptions,
 ): [object, BrowserCallOptions] {
-  return [input, signal === undefined ? options : { ...options, signal }];
+  // Of the other fields, `toSentTime` changes none.
+  const sent = Object.fromEntries(Object.entries(input).map(([name, value]) => [name, toSentTime(value)]));
+  return [sent, signal === undefined ? options : { ...options, signal }];
 }

@@ -4,6 +4,8 @@
  * own queue and connection. A message that it stops retrying becomes a *dead letter*, which is kept in a separate
  * stream.
  */
+import type { Given } from '../../config/field.ts';
+import type { listOptions, sendOptions } from './method-options.ts';
 import type { BridgeEnd } from './api/bridge.ts';
 import type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.ts';
 
@@ -44,13 +46,7 @@ export interface Bridges {
 }
 
 /** Options of `send`. */
-export interface BridgeSendOptions {
-  /** The id that the receiver sees. @defaultValue a new one */
-  readonly id?: string;
-  /** Messages with the same key keep their order. @defaultValue the field `key` of the forward, or else the topic */
-  readonly key?: string;
-  /** String headers that are sent with the value. */
-  readonly headers?: Readonly<Record<string, string>>;
+export interface BridgeSendOptions extends Given<typeof sendOptions> {
   /**
    * @internal Marks the output of a rule that is retried with the same id until the queue has stored it, regardless of
    * `ack`.
@@ -59,12 +55,7 @@ export interface BridgeSendOptions {
 }
 
 /** Selects one page of the list of bridges. */
-export interface BridgePage {
-  /** The last name of the previous page. */
-  readonly after?: string;
-  /** From 1 to 1000. @defaultValue 100 */
-  readonly limit?: number;
-}
+export interface BridgePage extends Given<typeof listOptions> {}
 
 /** `backup`: connected, but not to the first server. `away`: no node can currently send from the queue. */
 export type BridgeState = 'connected' | 'backup' | 'paused' | 'connecting' | 'away';

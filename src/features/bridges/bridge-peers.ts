@@ -5,9 +5,10 @@ import type { RunningBridge } from './running-bridge.ts';
 import { call, defineService } from '../../cluster/rpc/contract.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
 import { normalizeTopic } from '../../base/topic.ts';
-import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.ts';
+import type { Resolved } from '../../config/field.ts';
+import { listOptions, type sendOptions } from './method-options.ts';
+import type { BridgeInfo, BridgePage } from './api.ts';
 import { checkAppendOptions } from '../../state/streams/api/engine.ts';
 import type { HostNode } from '../../host/host-node.ts';
 
@@ -17,7 +18,7 @@ type Command = 'pause' | 'resume' | 'replay';
 export interface SentMessage {
   readonly topic: string;
   readonly value: unknown;
-  readonly options: BridgeSendOptions;
+  readonly options: Resolved<typeof sendOptions>;
   /**
    * If true, the call only resolves once the queue has stored the message, even if the bridge's `ack` setting would
    * confirm it earlier. A rule sets this for an output that must not be lost, and retries it with the same id. The flag
@@ -59,11 +60,8 @@ const peersContract = defineService('scalebus.bridge-peers', {
   },
 });
 
-const sendOptionNames = new Set(['id', 'key', 'headers']);
-
 /** Validates a message and passes it to the `intake` of a bridge on this node, which appends it to the queue. */
 export function sendLocally({ intake }: RunningBridge, { topic, value, options, isKept }: SentMessage): Promise<void> {
-  checkOptionNames(options, sendOptionNames, 'send');
   // The id will be stored as a header, so validate the options with that header present.
   checkAppendOptions({ ...options, topic, headers: { ...options.headers, 'scalebus-id': '' } });
   return intake.send(normalizeTopic(topic), value, options, isKept === true);
@@ -171,8 +169,8 @@ export class BridgePeers implements OtherBridges {
     return this.#client.retained({ part, filters }, { node, instanceId: name, timeoutMs });
   }
 
-  async list({ after = '', limit = 100 }: BridgePage = {}): Promise<readonly BridgeInfo[]> {
-    checkInteger('limit', limit, 1, 1000);
+  async list(page?: BridgePage): Promise<readonly BridgeInfo[]> {
+    const { after = '', limit } = listOptions.read('bridges.list', page);
     const names = [...new Set(this.#rpc.instances(peersContract).map(({ id }) => id))];
     return Promise.all(
       names

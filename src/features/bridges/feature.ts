@@ -1,6 +1,7 @@
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.ts';
 import { readField } from '../../base/errors.ts';
 import { checkFunction, optionError } from '../../base/option-checks.ts';
+import { sendOptions } from './method-options.ts';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.ts';
 import { resources } from '../../state/resources/feature.ts';
 import { streams } from '../../state/streams/feature.ts';
@@ -40,7 +41,7 @@ function createApi(host: FeatureHost): Bridges {
     stop: async (name) => (await load()).remove(name, 'ended'),
     // `isKept` is internal. It marks a rule's output that is retried with the same id until the queue has stored it.
     send: async (name, topic, value, { isKept, ...options } = {}) =>
-      (await load()).send(name, { topic, value, options, isKept }),
+      (await load()).send(name, { topic, value, options: sendOptions.read('bridges.send', options), isKept }),
     list: async (page) => (await load()).peers.list(page),
     info: async (name) => (await load()).peers.info(name),
     pause: async (name) => {

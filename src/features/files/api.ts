@@ -1,4 +1,5 @@
-import type { Duration } from '../../config/units.ts';
+import type { Given } from '../../config/field.ts';
+import type { getOptions, putOptions, signOptions } from './method-options.ts';
 
 export type { FilesOptions } from './options.ts';
 
@@ -21,43 +22,14 @@ export interface Files {
    * Creates a signed URL and its token (`ticket`), which give access to the current content of the file for a limited
    * time, without a login.
    */
-  sign(
-    name: string,
-    options?: {
-      /** How long the signed URL and its `ticket` are valid. */
-      readonly expiresIn?: Duration;
-    },
-  ): Promise<SignedFile>;
+  sign(name: string, options?: Given<typeof signOptions>): Promise<SignedFile>;
 }
 
 /** How a file is stored. */
-export interface PutFileOptions {
-  /** The expected SHA-256, in hexadecimal. Other content is refused. */
-  readonly sha256?: string;
-  /** The size, if it is known. A file that does not fit is then refused before its first byte is sent. */
-  readonly size?: number;
-  /**
-   * Keeps an interrupted upload for an hour, and resumes an earlier one with this name and `sha256`, which is required.
-   * The source must still begin with the first byte; bytes that the cluster already has are not sent again.
-   */
-  readonly resume?: boolean;
-  /** Called with the number of bytes that the cluster has stored. */
-  readonly onProgress?: (bytes: number) => void;
-  /** Stops the upload. */
-  readonly signal?: AbortSignal;
-}
+export interface PutFileOptions extends Given<typeof putOptions> {}
 
 /** Which bytes of a file are read. */
-export interface GetFileOptions {
-  /** The position of the first byte to read. @defaultValue 0 */
-  readonly offset?: number;
-  /** The number of bytes to read. @defaultValue all up to the end */
-  readonly length?: number;
-  /** Fails with `conflict` if the file has a different SHA-256. Pass it with `offset` to resume a download. */
-  readonly sha256?: string;
-  /** Stops the download. */
-  readonly signal?: AbortSignal;
-}
+export interface GetFileOptions extends Given<typeof getOptions> {}
 
 /** A complete file. */
 export interface FileInfo {

@@ -1,13 +1,9 @@
 import { createHash } from 'node:crypto';
-import { read } from '../../config/read.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
+import { checkInteger } from '../../base/option-checks.ts';
 import type { GetFileOptions } from './api.ts';
 import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.ts';
-import { sha256Field } from './inputs.ts';
 import { callBytesMax, wires } from './wires.ts';
-
-const optionNames = new Set(['offset', 'length', 'sha256', 'signal']);
 
 /**
  * Implements `Files.get`. It requests the next range while the reader consumes the current one. When a whole file is
@@ -18,10 +14,7 @@ export async function* download(
   name: string,
   options: GetFileOptions,
 ): AsyncGenerator<Uint8Array> {
-  checkOptionNames(options, optionNames, 'get');
-  const { offset: start = 0, length = Number.MAX_SAFE_INTEGER } = options;
-  checkInteger('length', length, 0, Number.MAX_SAFE_INTEGER);
-  const expected = options.sha256 === undefined ? undefined : read(sha256Field, options.sha256, { path: ['sha256'] });
+  const { offset: start = 0, length = Number.MAX_SAFE_INTEGER, sha256: expected } = options;
   const { size, sha256 } = await callWithDeadline(caller, wires.info, { name });
   if (sha256 !== (expected ?? sha256)) {
     throw new ClusterError('conflict', `file ${name} has another SHA-256, ${sha256}`);

@@ -1,5 +1,6 @@
 import { ClusterError } from '../../base/errors.ts';
-import { checkObject, withoutUndefined } from '../../base/option-checks.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import { getOptions, putOptions, signOptions } from './method-options.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
 import { checkUsable } from '../../host/running-node.ts';
@@ -23,17 +24,18 @@ export function createFilesClient(node: FeatureHost): Files {
     return node.use(filesRef);
   };
   return {
-    put: async (name, source, options = {}) => {
-      checkObject('options', 'give an object such as { sha256 }', options);
+    put: async (name, source, given) => {
+      const options = putOptions.read('files.put', given);
       return (await load()).upload(caller(options.signal), name, source, options);
     },
-    async *get(name, options = {}) {
-      checkObject('options', 'give an object such as { offset }', options);
+    async *get(name, given) {
+      const options = getOptions.read('files.get', given);
       yield* (await load()).download(caller(options.signal), name, options);
     },
     list: async (prefix) => callWithDeadline(caller(), wires.list, withoutUndefined({ prefix })),
     info: async (name) => callWithDeadline(caller(), wires.info, { name }),
     remove: (name) => call(wires.remove, { name }, { timeoutMs: 60_000 }),
-    sign: async (name, options) => callWithDeadline(caller(), wires.sign, { ...options, name }),
+    sign: async (name, options) =>
+      callWithDeadline(caller(), wires.sign, { ...signOptions.read('files.sign', options), name }),
   };
 }

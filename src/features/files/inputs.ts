@@ -1,6 +1,7 @@
 import type { Field } from '../../config/field.ts';
-import { boolean, bytes, converted, count, duration, fields, text } from '../../config/kinds.ts';
+import { boolean, bytes, converted, count, fields, text } from '../../config/kinds.ts';
 import { toOwnName } from '../../base/tenant-names.ts';
+import { sha256Field, signOptions } from './method-options.ts';
 import { anyText, flag, optional, required, nonNegativeInteger } from '../../host/operations/inputs.ts';
 import { callBytesMax } from './wires.ts';
 
@@ -12,11 +13,6 @@ const nameField = converted(text({ expected: nameAdvice }), (name) => {
   if (namePattern.test(toOwnName(name))) return name;
   throw new Error(`give ${nameAdvice}`);
 });
-
-/** A SHA-256 in upper or lower case, converted to lower case. */
-export const sha256Field = converted(text({ pattern: /^[\da-fA-F]{64}$/, expected: '64 hexadecimal digits' }), (hex) =>
-  hex.toLowerCase(),
-);
 
 const uploadField = text({ pattern: /^[\da-f]{18}$/, expected: 'the id of an upload' });
 
@@ -69,11 +65,7 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
     abort: fields({ name, upload }),
     sign: fields({
       name,
-      expiresInMs: flag(
-        '--expires-in <TIME>',
-        'how long the URL is valid, up to 365d',
-        duration({ defaultValue: '1h', min: 1000, max: '365d' }),
-      ),
+      expiresInMs: flag('--expires-in <TIME>', 'how long the URL is valid, up to 365d', signOptions.shape.expiresInMs),
     }),
   };
 }

@@ -1,12 +1,13 @@
 import { fields } from '../../config/kinds.ts';
 import { base64ToBytes } from '../../base/base64.ts';
 import { ClusterError } from '../../base/errors.ts';
+import { sha256Field } from './method-options.ts';
 import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.ts';
 import { flag, toggle } from '../../host/operations/inputs.ts';
 import { defineOperation } from '../../host/operations/operation.ts';
 import { unchanged } from '../../host/operations/tenant-call.ts';
 import { fileToLine, signedToLines } from './commands/file-lines.ts';
-import { endpointInputs as inputs, sha256Field } from './inputs.ts';
+import { endpointInputs as inputs } from './inputs.ts';
 import { findOwnFile, listOfTenant, toClusterFile } from './tenant-calls.ts';
 import { finishTimeoutMs, wires } from './wires.ts';
 

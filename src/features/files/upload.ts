@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { unlessAborted } from '../../base/abort-listener.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.ts';
+import { optionError, withoutUndefined } from '../../base/option-checks.ts';
 import { every } from '../../base/time/every.ts';
 import type { FileInfo, PutFileOptions } from './api.ts';
 import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.ts';
@@ -13,7 +13,6 @@ type Source = Uint8Array | AsyncIterable<Uint8Array>;
 /** Interval of the heartbeats that keep an upload alive, even while its source is slow. */
 const heartbeatMs = 15_000;
 const abortTimeoutMs = 10_000;
-const optionNames = new Set(['sha256', 'size', 'resume', 'onProgress', 'signal']);
 
 /** Implements `Files.put`. It buffers the bytes of at most two calls. An error of the source is passed on unchanged. */
 export async function upload(
@@ -22,8 +21,6 @@ export async function upload(
   source: Source,
   options: PutFileOptions,
 ): Promise<FileInfo> {
-  checkOptionNames(options, optionNames, 'put');
-  if (options.onProgress !== undefined) checkFunction('onProgress', options.onProgress);
   const { sha256, resume, size = source instanceof Uint8Array ? source.length : undefined } = options;
   const reader = new SourceReader(source, caller.signal);
   let startedUpload: NamedUpload | undefined;

@@ -4,7 +4,6 @@
  * URL.
  */
 import { call, defineService } from '../../cluster/rpc/contract.ts';
-import type { Duration } from '../../config/units.ts';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.ts';
 import type { HubFile } from '../edge/api/hub-files.ts';
 import type { FileInfo, SignedFile } from './api.ts';
@@ -81,11 +80,7 @@ export const wires = {
   finish: defineWire(filesService, 'finish', call<UploadEnd, FileInfo>(idempotent)),
   abort: defineWire(filesService, 'abort', call<NamedUpload>(idempotent)),
   remove: defineWire(filesService, 'remove', call<NamedFile, boolean>()),
-  sign: defineWire(
-    filesService,
-    'sign',
-    call<NamedFile & { readonly expiresIn?: Duration; readonly expiresInMs?: number }, SignedFile>(idempotent),
-  ),
+  sign: defineWire(filesService, 'sign', call<NamedFile & { readonly expiresInMs?: number }, SignedFile>(idempotent)),
 };
 
 export const filesContract = contractOf(

@@ -1,15 +1,16 @@
-import type { Duration } from '../../config/units.ts';
-import type { DeviceFilter, DeviceName } from '../devices/api.ts';
+import type { Given } from '../../config/field.ts';
 import type {
-  HistoryAggregate,
-  HistoryCompleteness,
-  HistoryEntry,
-  HistoryEntryKind,
-  HistoryFill,
-  HistoryPoint,
-  HistorySeries,
-  HistoryValue,
-} from './api/history-data.ts';
+  compactOptions,
+  entryFields,
+  moveOptions,
+  pagingFields,
+  queryOptions,
+  rangeFields,
+  readOptions,
+  removeRangeOptions,
+} from './method-options.ts';
+import type { DeviceName } from '../devices/api.ts';
+import type { HistoryCompleteness, HistoryEntry, HistoryPoint, HistorySeries, HistoryValue } from './api/history-data.ts';
 
 export type {
   HistoryAggregate,
@@ -54,7 +55,7 @@ export interface History {
    * a day. Resolves with the names of the histories. Rejects with `disk-full` within seconds if a disk has too little
    * space, and with `deadline-exceeded` after 10 minutes. The work continues automatically.
    */
-  compact(): Promise<readonly string[]>;
+  compact(options?: Given<typeof compactOptions>): Promise<readonly string[]>;
   /** The histories of the cluster, by name. */
   list(): Promise<readonly HistoryInfo[]>;
 }
@@ -72,44 +73,14 @@ export interface HistoryInfo {
   readonly database?: 'postgresql' | 'clickhouse' | 'influxdb';
 }
 
-/** A date, milliseconds since 1970, an ISO 8601 string, or a duration before now such as `2h`. */
-export type HistoryTime = Date | number | string;
-
 /** Devices and a range of time. */
-export interface HistoryRange extends DeviceFilter {
-  /** The start of the range of time. @defaultValue one hour before `to` */
-  readonly from?: HistoryTime;
-  /** The end of the range of time, which is not included. @defaultValue now */
-  readonly to?: HistoryTime;
-  /** The time zone of days, weeks and months, and of dates that name none, such as `Europe/Berlin`. @defaultValue 'UTC' */
-  readonly zone?: string;
-  /** Reads this history, such as the one that a product had before. @defaultValue the one that records each product now */
-  readonly history?: string;
-  readonly signal?: AbortSignal;
-}
+export interface HistoryRange extends Given<typeof rangeFields> {}
 
 /** Selects readings. */
-export interface HistorySelection extends HistoryRange {
-  /** Paths such as `motor.speed`. The path of an object selects all that is in it. @defaultValue all */
-  readonly properties?: readonly string[];
-}
+export interface HistorySelection extends Given<typeof readOptions> {}
 
 /** A query for aggregates. */
-export interface HistoryQuery extends HistorySelection {
-  /** A fixed length such as `5m`, or a period of the calendar. Weeks begin on Monday. @defaultValue one period for the whole range */
-  readonly every?: Duration | 'day' | 'week' | 'month';
-  /** What is computed for each period. @defaultValue ['mean'] */
-  readonly aggregates?: readonly HistoryAggregate[];
-  /** One series for each `device`, for `all` together, or for each value of a label, as in `label:site`. @defaultValue 'device' */
-  readonly by?: 'device' | 'all' | `label:${string}`;
-  /** What a period without readings gets. @defaultValue 'empty', which is `null` */
-  readonly fill?: HistoryFill;
-  /**
-   * The value whose time `hoursInState` counts. It is compared as a string. By default, `true` and all numbers but 0
-   * count.
-   */
-  readonly state?: string | number | boolean;
-}
+export interface HistoryQuery extends Given<typeof queryOptions> {}
 
 /** Aggregates as columns: each list of values has one item for each of `timesMs`. */
 export interface HistoryAnswer extends HistoryCompleteness {
@@ -127,34 +98,11 @@ export interface HistoryWrittenPoint extends Omit<HistoryPoint, 'properties'> {
   readonly properties: Readonly<Record<string, HistoryValue | object | null>>;
 }
 
-/** What `removeRange` and `move` have in common. */
-export interface HistoryCorrection extends Pick<HistoryRange, 'history' | 'signal'> {
-  readonly device: DeviceName;
-  /** Only counts the readings, and changes nothing. @defaultValue false */
-  readonly dryRun?: boolean;
-}
-
 /** The readings to delete. It has `time`, or both `from` and `to`. */
-export interface HistoryRemovedRange extends HistoryCorrection, Pick<HistorySelection, 'zone' | 'properties'> {
-  /** The time of one reading, to the millisecond. */
-  readonly time?: HistoryTime;
-  readonly from?: HistoryTime;
-  /** The end of the range of time, which is not included. */
-  readonly to?: HistoryTime;
-}
+export interface HistoryRemovedRange extends Given<typeof removeRangeOptions> {}
 
 /** Where the history of a device goes. */
-export interface HistoryMove extends HistoryCorrection {
-  /** The device that receives the history. It keeps its own readings. One history must record both devices. */
-  readonly target: DeviceName;
-  /** Properties whose meter was replaced. `increase` does not count the step from the one device to the other. @defaultValue none */
-  readonly meters?: readonly string[];
-  /**
-   * Allows the readings of the two devices to overlap in time.
-   * @defaultValue false
-   */
-  readonly merge?: boolean;
-}
+export interface HistoryMove extends Given<typeof moveOptions> {}
 
 /** The result of a correction. */
 export interface HistoryCorrected {
@@ -163,23 +111,10 @@ export interface HistoryCorrected {
 }
 
 /** Selects entries. */
-export interface HistoryEntryQuery extends HistoryRange {
-  /** Only entries of these kinds. @defaultValue all */
-  readonly kinds?: readonly HistoryEntryKind[];
-  /** Only entries with this name. @defaultValue all */
-  readonly name?: string;
-}
+export interface HistoryEntryQuery extends Given<typeof entryFields> {}
 
 /** Selects one page. */
-export interface HistoryPaging {
-  /**
-   * The maximum number of items, from 1 to 10,000.
-   * @defaultValue 1000
-   */
-  readonly limit?: number;
-  /** The `next` of the previous page. */
-  readonly after?: string;
-}
+export interface HistoryPaging extends Given<typeof pagingFields> {}
 
 /** A page. The last one has no `next`. */
 export interface HistoryPage<Item> extends HistoryCompleteness {

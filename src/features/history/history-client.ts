@@ -1,5 +1,14 @@
 import { ClusterError } from '../../base/errors.ts';
-import { checkObject, withoutUndefined } from '../../base/option-checks.ts';
+import { withoutUndefined } from '../../base/option-checks.ts';
+import {
+  compactOptions,
+  entriesOptions,
+  moveOptions,
+  pointsOptions,
+  queryOptions,
+  readOptions,
+  removeRangeOptions,
+} from './method-options.ts';
 import type { RpcInvokeOptions } from '../../cluster/rpc/rpc-manager.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.ts';
@@ -35,11 +44,11 @@ export function createHistoryClient(node: HostNode): History {
   };
   return {
     list: () => call(wires.list, undefined),
-    query: async (query) => call(wires.query, ...splitSignal(query)),
-    points: async (query) => call(wires.points, ...splitSignal(query)),
-    entries: async (query) => call(wires.entries, ...splitSignal(query)),
+    query: async (query) => call(wires.query, ...splitSignal(queryOptions.read('history.query', query))),
+    points: async (query) => call(wires.points, ...splitSignal(pointsOptions.read('history.points', query))),
+    entries: async (query) => call(wires.entries, ...splitSignal(entriesOptions.read('history.entries', query))),
     async *read(query) {
-      const [input, signal] = splitSignal(query);
+      const [input, signal] = splitSignal(readOptions.read('history.read', query));
       const options = chooseTarget(signal);
       for await (const { items } of follow(node.rpc, wires.read, input, options)) yield* items;
     },
@@ -47,17 +56,17 @@ export function createHistoryClient(node: HostNode): History {
       await call(wires.write, { points });
     },
     remove: (device) => call(wires.remove, { device }),
-    removeRange: async (range) => call(wires.removeRange, ...splitSignal(range), compactTimeoutMs),
-    move: async (move) => call(wires.move, ...splitSignal(move), compactTimeoutMs),
-    compact: async () =>
-      callWire(node.rpc, wires.compact, undefined, { ...chooseTarget(), timeoutMs: compactTimeoutMs }),
+    removeRange: async (range) =>
+      call(wires.removeRange, ...splitSignal(removeRangeOptions.read('history.removeRange', range)), compactTimeoutMs),
+    move: async (move) => call(wires.move, ...splitSignal(moveOptions.read('history.move', move)), compactTimeoutMs),
+    compact: async (options) =>
+      call(wires.compact, undefined, compactOptions.read('history.compact', options).signal, compactTimeoutMs),
   };
 }
 
 function splitSignal<Query extends { readonly signal?: AbortSignal }>(
   query: Query,
 ): [input: Omit<Query, 'signal'>, signal: AbortSignal | undefined] {
-  checkObject('the query', "give an object such as { devices: ['boiler/b1'] }", query);
   const { signal, ...input } = query;
   return [input, signal];
 }

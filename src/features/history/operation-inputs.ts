@@ -7,6 +7,7 @@ import { ClusterError, readField } from '../../base/errors.ts';
 import { withoutUndefined } from '../../base/option-checks.ts';
 import { isLongInteger } from '../../base/parse-json.ts';
 import { hasFields } from '../../base/value-paths.ts';
+import { aggregateNames, entryKinds, fills } from './method-options.ts';
 import { readPairs } from '../../host/commands/read-pairs.ts';
 import {
   positiveInteger,
@@ -21,7 +22,6 @@ import {
 import type { Requester, PermissionHolder } from '../../host/operations/operation-request.ts';
 import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.ts';
 import { isLong, isTooHeavy } from './intake/reading-limits.ts';
-import { aggregateNames, entryKinds, fills } from './query/query-fields.ts';
 import type { ScopedInput } from './wires.ts';
 
 const strings = list(anyText, { max: 1000 });
@@ -201,7 +201,7 @@ export function inScope<Input>(input: Input, { deviceScope }: Requester): Input 
 /**
  * Applies the separate permission for alarms. Without it, alarms are omitted, or the query is refused if it names them.
  */
-export function withAllowedKinds<Input extends { readonly kinds?: readonly HistoryEntryKind[] }>(
+export function withAllowedKinds<Input extends { readonly kinds?: readonly HistoryEntryKind[] | undefined }>(
   input: Input,
   caller: PermissionHolder,
 ): Input {

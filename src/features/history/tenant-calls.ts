@@ -12,7 +12,6 @@ import type { DeviceName } from '../devices/api.ts';
 import type {
   HistoryAnswer,
   HistoryCompleteness,
-  HistoryCorrection,
   HistoryEntry,
   HistoryInfo,
   HistoryMove,
@@ -98,7 +97,7 @@ export const removeOfTenant: TenantCall<ScopedInput<{ readonly device: DeviceNam
 };
 
 /** Converts the names in a tenant's correction to their cluster-wide form. */
-export function toClusterCorrection<Input extends ScopedInput<HistoryCorrection>>(input: Input, tenant: string): Input {
+export function toClusterCorrection<Input extends ScopedInput<Pick<HistoryMove, 'device' | 'history'>>>(input: Input, tenant: string): Input {
   return { ...toClusterQuery(input, tenant), device: readName(tenant, input.device) };
 }
 

@@ -2,6 +2,8 @@
  * The API of `node.rollouts`. A rollout updates the firmware of a product's devices in stages called waves. An order is
  * the message that instructs one device to update.
  */
+import type { Given } from '../../config/field.ts';
+import type { devicesOptions, retryOptions, watchOptions } from './method-options.ts';
 import type { RolloutDeviceState, RolloutState } from './api/rollout-states.ts';
 
 export type { RolloutDeviceState, RolloutState } from './api/rollout-states.ts';
@@ -28,23 +30,11 @@ export interface Rollouts {
   /** Like `pause`, but permanent. */
   cancel(name: string): Promise<RolloutStatus>;
   /** Lets all failed devices, or one of them, wait for a new order. It does not end a pause or a halt. */
-  retry(
-    name: string,
-    options?: {
-      /** Retries only this device. @defaultValue all failed devices */
-      readonly device?: string;
-    },
-  ): Promise<RolloutStatus>;
+  retry(name: string, options?: Given<typeof retryOptions>): Promise<RolloutStatus>;
   /**
    * The status, and then each change, at most twice a second. It ends when the rollout is done, halted or cancelled.
    */
-  watch(
-    name: string,
-    options?: {
-      /** Ends the watch. */
-      readonly signal?: AbortSignal;
-    },
-  ): AsyncIterable<RolloutStatus>;
+  watch(name: string, options?: Given<typeof watchOptions>): AsyncIterable<RolloutStatus>;
 }
 
 /** The progress of a rollout. */
@@ -70,13 +60,7 @@ export interface RolloutStatus {
 }
 
 /** A query for one page of the devices of a rollout. */
-export interface RolloutDeviceQuery {
-  readonly state?: RolloutDeviceState;
-  /** From 1 to 500. @defaultValue 100 */
-  readonly limit?: number;
-  /** The cursor `next` of the previous page. */
-  readonly after?: string;
-}
+export interface RolloutDeviceQuery extends Given<typeof devicesOptions> {}
 
 /** One device of a rollout. */
 export interface RolloutDevice {

@@ -9,6 +9,7 @@
  */
 import { choice, fields } from '../../config/kinds.ts';
 import { ClusterError } from '../../base/errors.ts';
+import { deviceStates } from './api/rollout-states.ts';
 import { defineCommand, defineGroup } from '../../host/commands/command.ts';
 import { follow, nodesOf } from '../../host/operations/call-nodes.ts';
 import { flag, required } from '../../host/operations/inputs.ts';
@@ -20,7 +21,7 @@ import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts'
 import type { RolloutStatus } from './api.ts';
 import { deviceToLine, statusToLine } from './commands/rollout-lines.ts';
 import { findOwnStatus, toClusterInput, toClusterScope, toOwnPage } from './tenant-calls.ts';
-import { type RolloutRequest, deviceStates, leaderWaitMs, memberWires, rolloutService, wires } from './wires.ts';
+import { type RolloutRequest, leaderWaitMs, memberWires, rolloutService, wires } from './wires.ts';
 
 const name = required('the name of the rollout');
 const state = flag('--state <STATE>', 'only devices in this state', choice(deviceStates));

@@ -1,6 +1,7 @@
 import { closableGenerator, readUntil } from '../../base/closable-items.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { withoutUndefined } from '../../base/option-checks.ts';
+import { devicesOptions, retryOptions, watchOptions } from './method-options.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.ts';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
@@ -29,13 +30,14 @@ export function createRolloutClient(host: FeatureHost): Rollouts {
   return {
     list: async () => ((await isUsed()) ? call(wires.list, undefined) : []),
     status: (name) => call(wires.status, { name }),
-    devices: (name, query) => call(wires.devices, { ...query, name }),
+    devices: async (name, query) => call(wires.devices, { ...devicesOptions.read('rollouts.devices', query), name }),
     pause: (name) => call(wires.pause, { name }),
     resume: (name) => call(wires.resume, { name }),
     cancel: (name) => call(wires.cancel, { name }),
-    retry: (name, options) => call(wires.retry, { ...options, name }),
-    watch: (name, { signal } = {}) =>
+    retry: async (name, options) => call(wires.retry, { ...retryOptions.read('rollouts.retry', options), name }),
+    watch: (name, given) =>
       closableGenerator(async function* (closed) {
+        const { signal } = watchOptions.read('rollouts.watch', given);
         await start();
         const options = withoutUndefined({ node: host.name, signal });
         yield* readUntil(closed, follow(host.rpc, wires.watch, { name }, options));

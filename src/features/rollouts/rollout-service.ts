@@ -1,7 +1,7 @@
 import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.ts';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
 import type { Resolved } from '../../config/field.ts';
-import { choice, count, fields, list, text } from '../../config/kinds.ts';
+import { fields, list, text } from '../../config/kinds.ts';
 import { read } from '../../config/read.ts';
 import { BoundedMap } from '../../base/collections/bounded-map.ts';
 import { ClusterError, mayHaveRun } from '../../base/errors.ts';
@@ -9,6 +9,7 @@ import { isFailover } from '../../base/failures.ts';
 import { withoutUndefined } from '../../base/option-checks.ts';
 import { retryPauseMs } from '../../base/time/retry.ts';
 import { sleep, waitUntil } from '../../base/time/waiting.ts';
+import { devicesOptions, retryOptions } from './method-options.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
@@ -17,7 +18,6 @@ import type { RolloutStatus } from './api.ts';
 import type { NodeRollouts } from './node-rollouts.ts';
 import {
   type RolloutRequest,
-  deviceStates,
   leaderWaitMs,
   memberWires,
   type rolloutContract,
@@ -39,12 +39,11 @@ const documentWaitMs = 3000;
 
 const scopeFields = { scope: list(text({ min: 0 }), { max: 1000 }) };
 const rolloutFields = { ...scopeFields, name: text({ required: true, max: 300 }) };
-const pageFields = { state: choice(deviceStates), after: text({ min: 0, max: 1000 }), limit: count({ max: 500 }) };
 const inputs = {
   list: fields(scopeFields),
   named: fields(rolloutFields),
-  devices: fields({ ...rolloutFields, ...pageFields }),
-  retry: fields({ ...rolloutFields, device: text({ max: 1000 }) }),
+  devices: fields({ ...rolloutFields, ...devicesOptions.shape }),
+  retry: fields({ ...rolloutFields, ...retryOptions.shape }),
 };
 
 /**

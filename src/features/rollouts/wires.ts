@@ -21,18 +21,6 @@ export const rolloutService = {
   absent: { code: 'not-found', text: 'the cluster has no rollout: apply a document of the kind rollout', waitMs: 1000 },
 } as const;
 
-/** The states of a device in a rollout. */
-export const deviceStates = [
-  'waiting',
-  'absent',
-  'ordered',
-  'downloading',
-  'installing',
-  'done',
-  'failed',
-  'skipped',
-] as const;
-
 /** Timeout of a call. It is long enough to span a leader failover. */
 export const leaderWaitMs = 30_000;
 

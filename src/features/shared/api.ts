@@ -1,5 +1,6 @@
 import type { Observable } from 'rxjs';
-import type { Duration } from '../../config/units.ts';
+import type { Given } from '../../config/field.ts';
+import type { takeOptions, writeOptions } from './method-options.ts';
 
 /**
  * Data that all nodes read and change. Each map, counter, set or queue is held by one node, its
@@ -29,12 +30,7 @@ export interface SharedCollection {
 }
 
 /** Options of a write. */
-export interface SharedWriteOptions {
-  /** The entry is deleted after this time. @defaultValue it stays */
-  readonly ttl?: Duration;
-  /** `ttl` in milliseconds. */
-  readonly ttlMs?: number;
-}
+export interface SharedWriteOptions extends Given<typeof writeOptions> {}
 
 /** A change of a map. `delete` has the last value. */
 export interface SharedMapChange<Value> {
@@ -66,12 +62,12 @@ export interface SharedMap<Value = unknown> extends SharedCollection {
 }
 
 /** A copy of a map on this node. A change arrives shortly after it is confirmed, even if this node made it. */
-export interface LocalMap<Value = unknown> {
+export interface LocalMap<Value = unknown> extends Disposable {
   /** Returns the value of a key. All readers get the same object, so do not modify it. */
   get(key: string): Value | undefined;
   /** The time since the owner last responded. Normally at most about a second. */
   readonly ageMs: number;
-  /** Stops following the map. */
+  /** Stops following the map, as the end of a `using` block does. */
   close(): void;
 }
 
@@ -97,14 +93,7 @@ export interface SharedSet extends SharedCollection {
 }
 
 /** Options of `take`. */
-export interface SharedTakeOptions {
-  /** How long to wait for an item. @defaultValue 0 */
-  readonly wait?: Duration;
-  /** `wait` in milliseconds. */
-  readonly waitMs?: number;
-  /** Ends the wait with `cancelled`. An item that is already in transit is still returned. */
-  readonly signal?: AbortSignal;
-}
+export interface SharedTakeOptions extends Given<typeof takeOptions> {}
 
 /** A first-in, first-out queue. After a merge, it has the items of both sides. */
 export interface SharedQueue<Value = unknown> extends SharedCollection {

@@ -2,18 +2,11 @@ import type { Observable as Stream } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { inSubscriberContext } from '../../cluster/rpc/emit-in.ts';
 import { CancelSource } from '../../base/cancel.ts';
-import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
 import { checkJson, checkName } from '../../base/stored-values.ts';
 import { topicSegment } from '../../base/topic.ts';
-import type { SharedWriteOptions } from './api.ts';
 import type { Replica, ReplicaChange } from './replica.ts';
 import type { SharedClient } from './shared-client.ts';
 import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.ts';
-import { findGivenMs } from '../../config/given-time.ts';
-
-const writeOptionNames = new Set(['ttl', 'ttlMs']);
-/** Maximum time to live: about 300 years. */
-const ttlMsMax = 1e13;
 
 /**
  * The part that the public objects for a shared map, counter, set and queue have in common. It validates a program's
@@ -45,17 +38,9 @@ export class CollectionHandle {
     return this.call(request);
   }
 
-  /** Sets a key. Resolves with `true` if the key had no value. */
-  async write(
-    operation: 'set' | 'set-if-absent',
-    key: string,
-    value: unknown,
-    options: SharedWriteOptions = {},
-  ): Promise<boolean> {
-    checkOptionNames(options, writeOptionNames, 'a shared entry');
-    const ttlMs = findGivenMs('ttl', options.ttl, options.ttlMs);
-    if (ttlMs !== undefined) checkInteger('ttlMs', ttlMs, 1, ttlMsMax);
-    return (await this.callKey({ operation, key, value: valueToJson(value), durationMs: ttlMs ?? 0 })) === 'true';
+  /** Sets a key, which stays if `ttlMs` is 0. Resolves with `true` if the key had no value. */
+  async write(operation: 'set' | 'set-if-absent', key: string, value: unknown, ttlMs = 0): Promise<boolean> {
+    return (await this.callKey({ operation, key, value: valueToJson(value), durationMs: ttlMs })) === 'true';
   }
 
   async entries(): Promise<readonly EntryChange[]> {

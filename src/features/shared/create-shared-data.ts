@@ -1,5 +1,6 @@
 import { CancelSource } from '../../base/cancel.ts';
 import { checkInteger } from '../../base/option-checks.ts';
+import { takeOptions, writeOptions } from './method-options.ts';
 import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.ts';
 import { CollectionHandle, valueToJson } from './collection-handle.ts';
 import type { SharedClient } from './shared-client.ts';
@@ -41,9 +42,10 @@ function createMap<Value>(handle: CollectionHandle): SharedMap<Value> {
       return text === '' ? undefined : parse(text);
     },
     set: async (key, value, options) => {
-      await handle.write('set', key, value, options);
+      await handle.write('set', key, value, writeOptions.read('map.set', options).ttlMs);
     },
-    setIfAbsent: (key, value, options) => handle.write('set-if-absent', key, value, options),
+    setIfAbsent: async (key, value, options) =>
+      handle.write('set-if-absent', key, value, writeOptions.read('map.setIfAbsent', options).ttlMs),
     entries: async () => new Map((await handle.entries()).map(({ key, value }) => [key, parse(value)])),
     local: async () => loadLocalMap(await handle.client(), handle.id, parse),
     changes$: handle.observe((changes) => changes.map(({ type, key, value }) => ({ type, key, value: parse(value) }))),
@@ -75,6 +77,7 @@ async function loadLocalMap<Value>(
       return clock.now() - respondedAt;
     },
     close: () => cancel.cancel(),
+    [Symbol.dispose]: () => cancel.cancel(),
   };
 }
 
@@ -99,7 +102,7 @@ function createSet(handle: CollectionHandle): SharedSet {
     delete: handle.delete,
     isPartial: handle.isPartial,
     // A set is a map whose keys are the members. The value 1 is a placeholder.
-    add: (member, options) => handle.write('set', member, 1, options),
+    add: async (member, options) => handle.write('set', member, 1, writeOptions.read('set.add', options).ttlMs),
     has: async (key) => (await handle.callKey({ operation: 'get', key })) !== '',
     values: async () => (await handle.entries()).map(({ key }) => key),
     changes$: handle.observe((changes) => changes.map(({ type, key }) => ({ type: itemTypes[type], value: key }))),
@@ -119,7 +122,8 @@ function createQueue<Value>(handle: CollectionHandle): SharedQueue<Value> {
       // the two copies therefore merge into one item.
       await client.call(handle.id, { operation: 'set', key: client.createId(), value });
     },
-    take: async (options = {}) => {
+    take: async (given) => {
+      const options = takeOptions.read('queue.take', given);
       const text = await (await handle.client()).take(handle.id, options);
       return text === '' ? undefined : parse(text);
     },

@@ -3,19 +3,17 @@ import { CancelSource, type CancelToken } from '../../base/cancel.ts';
 import { after, type Clock } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { checkInteger, checkOptionNames } from '../../base/option-checks.ts';
 import type { Random } from '../../base/random.ts';
 import { bytesToText } from '../../base/text.ts';
 import { retryPauseMs } from '../../base/time/retry.ts';
 import { sleep } from '../../base/time/waiting.ts';
 import type { Placement } from '../../state/placement/api.ts';
-import type { SharedTakeOptions } from './api.ts';
 import { Replica, type ReplicaChange } from './replica.ts';
 import { SharedOwner } from './shared-owner.ts';
 import { bytesToPage, deletesMax, pollMs, requestToBytes, roleName, type SharedRequest } from './shared-wire.ts';
-import { findGivenMs } from '../../config/given-time.ts';
+import type { Resolved } from '../../config/field.ts';
+import type { takeOptions } from './method-options.ts';
 
-const takeOptionNames = new Set(['wait', 'waitMs', 'signal']);
 const retryMs = 250;
 /** Time limit for loading all pages of a snapshot. */
 const snapshotMsMax = 60_000;
@@ -79,11 +77,7 @@ export class SharedClient {
   }
 
   /** Takes the oldest item of a queue, as JSON. Resolves with the empty string if there is none within the wait. */
-  async take(id: string, options: SharedTakeOptions): Promise<string> {
-    checkOptionNames(options, takeOptionNames, 'take');
-    const { signal } = options;
-    const waitMs = findGivenMs('wait', options.wait, options.waitMs) ?? 0;
-    checkInteger('waitMs', waitMs, 0, Number.MAX_SAFE_INTEGER);
+  async take(id: string, { waitMs, signal }: Resolved<typeof takeOptions>): Promise<string> {
     const endAt = after(this.clock.now(), waitMs);
     const cancel = new CancelSource();
     const abort = signal && new AbortListener(signal);

@@ -1,6 +1,8 @@
 /**
  * The interface of a guest: a program, such as the command line, that connects to one node without joining the cluster.
  */
+import type { Given } from '../../config/field.ts';
+import type { guestCallOptions, guestSendOptions, guestSubscribeOptions, guestTapOptions } from './guest-options.ts';
 import type { Explanation } from '../../cluster/bus/explain.ts';
 import type { BusEvent, Receipt } from '../../cluster/bus/api.ts';
 import type { SubscriptionInfo } from '../../cluster/bus/event-bus.ts';
@@ -42,37 +44,19 @@ export interface NodeStats {
 }
 
 /** Options of a guest's `publish` and `request`. */
-export interface GuestSendOptions {
-  /** In a group with the strategy `by-key`, events with the same key go to the same member. */
-  readonly key?: string;
-  /** String headers that are sent with the value. */
-  readonly headers?: Readonly<Record<string, string>>;
-  /** The event is dropped if it is not delivered in this time, in milliseconds. */
-  readonly ttlMs?: number;
-  /** Timeout for the response to a `request`, in milliseconds. */
-  readonly timeoutMs?: number;
-}
+export interface GuestSendOptions extends Given<typeof guestSendOptions> {}
 
 /** Options of a guest's `subscribe`. */
-export interface GuestSubscribeOptions {
-  /** Makes the subscription a member of this group: each event goes to one member. */
-  readonly group?: string;
-  /** Ends the subscription. */
-  readonly signal?: AbortSignal;
-}
+export interface GuestSubscribeOptions extends Given<typeof guestSubscribeOptions> {}
 
 /** Options of a guest's calls. */
-export interface GuestCallOptions {
-  /** Calls only this node. */
-  readonly node?: string;
-  /** Timeout for the response, in milliseconds. */
-  readonly timeoutMs?: number;
+export interface GuestCallOptions extends Given<typeof guestCallOptions> {
   /** @internal */
   readonly [retriedByCaller]?: ((error: unknown) => boolean) | undefined;
 }
 
 /** A client of one running node. It is not a member of the cluster: the node does everything for it. */
-export interface GuestNode {
+export interface GuestNode extends AsyncDisposable {
   /** The node that the guest is connected to. */
   readonly host: { readonly name: string; readonly epoch: number; readonly address: string };
   members(): Promise<readonly MemberView[]>;
@@ -90,17 +74,9 @@ export interface GuestNode {
   /** Says who gets an event on this topic, and why. */
   explain(topic: string): Promise<Explanation>;
   /** Yields a sample of the events that are published anywhere in the cluster. */
-  tap(
-    pattern: string,
-    options?: {
-      /** The fraction of the events to show, from 0 to 1. @defaultValue 1 */
-      readonly sample?: number;
-      /** Ends the tap. */
-      readonly signal?: AbortSignal;
-    },
-  ): AsyncIterable<BusEvent>;
+  tap(pattern: string, options?: Given<typeof guestTapOptions>): AsyncIterable<BusEvent>;
   /** The counters of the node. */
   stats(): Promise<NodeStats>;
-  /** Closes the link. Idempotent. */
+  /** Closes the link, as the end of an `await using` block does. Idempotent. */
   stop(): Promise<void>;
 }

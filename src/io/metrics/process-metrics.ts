@@ -1,5 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import { utf8Length } from '../../base/text.ts';
+import { count as integer } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
+import type { Given } from '../../config/field.ts';
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './api.ts';
 import { updateOnRead, updatesOf } from './metric-updates.ts';
 import {
@@ -11,13 +14,12 @@ import {
   type SeriesSample,
 } from './metrics-text.ts';
 
-export interface ProcessMetricsOptions {
-  /**
-   * Maximum number of series with one name. A series takes about 200 bytes, a histogram 400.
-   * @defaultValue 1000
-   */
-  readonly seriesMax?: number;
-}
+const metricsOptions = methodOptions({
+  /** Maximum number of series with one name. A series takes about 200 bytes, a histogram 400. */
+  seriesMax: integer({ defaultValue: 1000 }),
+});
+
+export interface ProcessMetricsOptions extends Given<typeof metricsOptions> {}
 
 /**
  * Stores metrics in memory, and provides them as a snapshot or as text for Prometheus.
@@ -34,8 +36,8 @@ export class ProcessMetrics implements Metrics {
   /** The non-zero contribution of each overflowed gauge to its overflow series, by name and labels. */
   readonly #contributions = new Map<string, { readonly sum: Sum; readonly value: number }>();
 
-  constructor(options: ProcessMetricsOptions = {}) {
-    const limits = { seriesMax: options.seriesMax ?? 1000, bytes: 0 };
+  constructor(options?: ProcessMetricsOptions) {
+    const limits = { seriesMax: metricsOptions.read('ProcessMetrics', options).seriesMax, bytes: 0 };
     this.#counters = new SeriesTable(limits, 1, () => new Sum());
     this.#gauges = new SeriesTable(limits, 1, () => new Sum());
     this.#histograms = new SeriesTable(

@@ -3,21 +3,26 @@ import { errorText, errorToLogText, isError } from '../../base/errors.ts';
 import { isStackSuppressed } from '../../base/handler-bugs.ts';
 import { cutForLog, escapeControls } from '../../base/log-text.ts';
 import { includesLevel, type LogFields, type Logger, type LogLevel, logLevels } from '../../base/logger.ts';
-import { checkOptionNames, checkWord } from '../../base/option-checks.ts';
+import { callback, choice, code as inCode, withMethods } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
+import type { Given } from '../../config/field.ts';
+import { isRecord } from '../../config/field-errors.ts';
 import { NodeClock } from './node-clock.ts';
 import { printOrDrop } from './print-or-drop.ts';
 
-/** Options of `JsonLogger`. */
-export interface JsonLoggerOptions {
+const loggerOptions = methodOptions({
   /** The clock for the time of each line. @defaultValue the clock of this machine */
-  readonly clock?: Pick<Clock, 'wallMs'>;
-  /** The lowest level to write. @defaultValue 'info' */
-  readonly level?: LogLevel;
+  clock: withMethods<Pick<Clock, 'wallMs'>>('a clock', ['wallMs']),
+  /** The lowest level to write. */
+  level: choice(logLevels, { defaultValue: 'info' }),
   /** Writes a line, which ends with a line break. @defaultValue writes to standard error, and drops the line if that fails */
-  readonly write?: (line: string) => void;
+  write: callback<(line: string) => void>(),
   /** Fields to add to every line, such as the name of the node. @defaultValue none */
-  readonly fields?: LogFields;
-}
+  fields: inCode<LogFields>('an object', isRecord),
+});
+
+/** Options of `JsonLogger`. */
+export interface JsonLoggerOptions extends Given<typeof loggerOptions> {}
 
 /** Writes each log entry as a line of JSON: `time`, `level`, `text`, then its fields. */
 export class JsonLogger implements Logger {
@@ -26,12 +31,10 @@ export class JsonLogger implements Logger {
   readonly #write: (line: string) => void;
   readonly #fields: LogFields;
 
-  constructor(options: JsonLoggerOptions = {}) {
-    checkOptionNames(options, names, 'JsonLogger');
+  constructor(given?: JsonLoggerOptions) {
+    const options = loggerOptions.read('JsonLogger', given);
     this.#clock = options.clock ?? new NodeClock();
-    const { level = 'info' } = options;
-    checkWord('level', level, new Set(logLevels));
-    this.#level = level;
+    this.#level = options.level;
     this.#write = options.write ?? ((line) => printOrDrop(line, this));
     this.#fields = options.fields ?? {};
   }
@@ -66,8 +69,6 @@ export class JsonLogger implements Logger {
     this.#write(`${escapeControls(JSON.stringify(line))}\n`);
   }
 }
-
-const names: ReadonlySet<string> = new Set<keyof JsonLoggerOptions>(['clock', 'level', 'write', 'fields']);
 
 /** Converts a value to a JSON-safe form. Never throws, because logging must not crash the process. */
 export function toLoggable(value: unknown, hasStacks = true): unknown {

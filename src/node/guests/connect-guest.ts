@@ -29,14 +29,21 @@ import { createGuestEnvironment } from '../guest-environment.ts';
 import { findGuestProject, hasOtherProject } from '../node-project.ts';
 import { createOptionSources } from '../node-environment.ts';
 import type { Given } from '../../config/field.ts';
-import { address as nodeAddress, duration, fields, list, text as anyText } from '../../config/kinds.ts';
-import { read } from '../../config/read.ts';
+import { address as nodeAddress, duration, list, text as anyText } from '../../config/kinds.ts';
+import { methodOptions, signal as anySignal } from '../../config/method-options.ts';
+import { openUnlessAborted } from '../../base/abort-listener.ts';
+import {
+  guestCallOptions,
+  guestSendOptions,
+  guestSubscribeOptions,
+  guestTapOptions,
+} from '../../host/commands/guest-options.ts';
 import { nodeFields } from '../options/node-fields.ts';
 import { resolveNodeOptions } from '../options/node-options.ts';
 import { local } from '../../cluster/membership/node-profiles.ts';
 import { readUserName } from '../../io/nodejs/process-info.ts';
 
-const guestFields = fields({
+const guestFields = methodOptions({
   /** Addresses of nodes as `host:port`, tried in order. @defaultValue this project's nodes on ports 7700 to 7715 of 127.0.0.1 */
   addresses: list(nodeAddress(), { expected: "an array of strings, such as ['127.0.0.1:7700']" }),
   /** Skips nodes with another `label`, and accepts those of any project. @defaultValue any label */
@@ -49,6 +56,8 @@ const guestFields = fields({
   tls: nodeFields.shape.tls,
   /** Connection timeout for each address. 500ms to 10s is sensible. */
   timeoutMs: duration({ defaultValue: '2s', max: waitMaxMs, hasFractions: true }),
+  /** Ends the wait for the connection with `cancelled`. It has no effect on an open connection. */
+  signal: anySignal(),
 });
 
 /** Options of `connectGuest`. */
@@ -59,10 +68,11 @@ export interface GuestOptions extends Given<typeof guestFields> {}
  * `invalid-options`.
  */
 export async function connectGuest(options: GuestOptions = {}): Promise<GuestNode> {
-  const { key, acceptedKeys, tls } = read(guestFields, options, { ownerName: 'connectGuest' });
+  const { key, acceptedKeys, tls, signal } = guestFields.read('connectGuest', options);
   const resolved = resolveNodeOptions({ name: 'guest', key, acceptedKeys, tls }, createOptionSources());
   const environment = await createGuestEnvironment(resolved);
-  return connectGuestIn(environment, resolved.key, options, resolved.acceptedKeys);
+  const open = (): Promise<GuestNode> => connectGuestIn(environment, resolved.key, options, resolved.acceptedKeys);
+  return openUnlessAborted(signal, open, (guest) => guest.stop());
 }
 
 /** Connects in a given environment, as the simulator does. */
@@ -74,7 +84,7 @@ export async function connectGuestIn(
 ): Promise<GuestNode> {
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
   const self = { name: `${guestNamePrefix}${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
-  const { timeoutMs, label, addresses = local().seeds } = read(guestFields, options, { ownerName: 'connectGuest' });
+  const { timeoutMs, label, addresses = local().seeds } = guestFields.read('connectGuest', options);
   const codec = createMsgpackCodec();
   const links = new GuestLinks(
     { self, clock, secrets, connections, logger, metrics },
@@ -170,41 +180,40 @@ class AttachedGuest implements GuestNode {
     return this.#client.members();
   }
 
-  subscribe(patterns: readonly string[], options: GuestSubscribeOptions = {}): ReturnType<GuestNode['subscribe']> {
-    const { signal, group } = options;
-    const interest = group === undefined ? { patterns } : { patterns, group };
-    return untilAborted(this.#client.subscribe(interest, streamOptions(signal)), signal);
+  subscribe(patterns: readonly string[], options?: GuestSubscribeOptions): ReturnType<GuestNode['subscribe']> {
+    const { signal, ...interest } = guestSubscribeOptions.read('guest.subscribe', options);
+    return untilAborted(this.#client.subscribe({ patterns, ...interest }, callOptions(signal)), signal);
   }
 
-  publish(topic: string, value: unknown, options: GuestSendOptions = {}): ReturnType<GuestNode['publish']> {
-    return this.#client.publish({ topic, value, ...options });
+  async publish(topic: string, value: unknown, options?: GuestSendOptions): ReturnType<GuestNode['publish']> {
+    const { signal, ...sent } = guestSendOptions.read('guest.publish', options);
+    return this.#client.publish({ topic, value, ...sent }, callOptions(signal));
   }
 
-  request(topic: string, value: unknown, options: GuestSendOptions = {}): ReturnType<GuestNode['request']> {
-    return this.#client.request({ topic, value, ...options }, callOptions(options.timeoutMs));
+  async request(topic: string, value: unknown, options?: GuestSendOptions): ReturnType<GuestNode['request']> {
+    const { signal, ...sent } = guestSendOptions.read('guest.request', options);
+    return this.#client.request({ topic, value, ...sent }, callOptions(signal, sent.timeoutMs));
   }
 
-  requestMany(topic: string, value: unknown, options: GuestSendOptions = {}): ReturnType<GuestNode['requestMany']> {
-    return this.#client.requestMany({ topic, value, ...options }, callOptions(options.timeoutMs));
+  requestMany(topic: string, value: unknown, options?: GuestSendOptions): ReturnType<GuestNode['requestMany']> {
+    const { signal, ...sent } = guestSendOptions.read('guest.requestMany', options);
+    return this.#client.requestMany({ topic, value, ...sent }, callOptions(signal, sent.timeoutMs));
   }
 
-  invoke(service: string, method: string, input: unknown, options: GuestCallOptions = {}): Promise<unknown> {
+  async invoke(service: string, method: string, input: unknown, options?: GuestCallOptions): Promise<unknown> {
+    const { signal, ...sent } = guestCallOptions.read('guest.invoke', options);
     // `retriedByCaller` marks a call that the caller retries itself, so that the guest and the node make only one
     // attempt.
-    const { [retriedByCaller]: isRetried, ...forwarded } = options;
+    const isRetried = options?.[retriedByCaller];
     return this.#client.invoke(
-      { service, method, input, user: readUserName(), ...forwarded, ...(isRetried && { isRetried: true }) },
-      { ...callOptions(options.timeoutMs), [retriedByCaller]: isRetried },
+      { service, method, input, user: readUserName(), ...sent, ...(isRetried && { isRetried: true }) },
+      { ...callOptions(signal, sent.timeoutMs), [retriedByCaller]: isRetried },
     );
   }
 
-  invokeStream(
-    service: string,
-    method: string,
-    input: unknown,
-    options: GuestCallOptions = {},
-  ): AsyncIterable<unknown> {
-    return this.#client.invokeStream({ service, method, input, user: readUserName(), ...options });
+  invokeStream(service: string, method: string, input: unknown, options?: GuestCallOptions): AsyncIterable<unknown> {
+    const { signal, ...sent } = guestCallOptions.read('guest.invokeStream', options);
+    return this.#client.invokeStream({ service, method, input, user: readUserName(), ...sent }, callOptions(signal));
   }
 
   instances(service?: string): ReturnType<GuestNode['instances']> {
@@ -215,12 +224,9 @@ class AttachedGuest implements GuestNode {
     return this.#client.explain({ topic });
   }
 
-  tap(
-    pattern: string,
-    options: { readonly sample?: number; readonly signal?: AbortSignal } = {},
-  ): ReturnType<GuestNode['tap']> {
-    const tap = { pattern, sample: options.sample ?? 1 };
-    return untilAborted(this.#client.tap(tap, streamOptions(options.signal)), options.signal);
+  tap(pattern: string, options?: Given<typeof guestTapOptions>): ReturnType<GuestNode['tap']> {
+    const { sample, signal } = guestTapOptions.read('guest.tap', options);
+    return untilAborted(this.#client.tap({ pattern, sample }, callOptions(signal)), signal);
   }
 
   stats(): ReturnType<GuestNode['stats']> {
@@ -231,15 +237,15 @@ class AttachedGuest implements GuestNode {
     this.#stopping ??= this.#close();
     return this.#stopping;
   }
-}
 
-function streamOptions(signal: AbortSignal | undefined): { readonly signal?: AbortSignal } {
-  return signal === undefined ? {} : { signal };
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
 }
 
 /** The guest waits slightly longer than the node, so that it gets the node's response, which says what happened. */
-function callOptions(timeoutMs: number | undefined): { readonly timeoutMs?: number } {
-  return timeoutMs === undefined ? {} : { timeoutMs: timeoutMs + 500 };
+function callOptions(signal?: AbortSignal, timeoutMs?: number): { signal?: AbortSignal; timeoutMs?: number } {
+  return { ...(signal && { signal }), ...(timeoutMs !== undefined && { timeoutMs: timeoutMs + 500 }) };
 }
 
 /** Yields the items until the signal aborts. An abort by the reader ends the iteration normally, without an error. */

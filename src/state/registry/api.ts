@@ -8,7 +8,8 @@ import type {
   RegistryListing,
 } from './api/registry-backend.ts';
 import type { ProcessFacts } from '../../base/process-info.ts';
-import type { Duration } from '../../config/units.ts';
+import type { Given } from '../../config/field.ts';
+import type { lockOptions, putOptions, readOptions, watchOptions, writeOptions } from './method-options.ts';
 
 /**
  * The state of the connection to the registry. `connecting`: no session yet. `suspended`: the registry does not
@@ -18,27 +19,13 @@ import type { Duration } from '../../config/units.ts';
 export type RegistryState = 'connecting' | 'connected' | 'suspended' | 'lost' | 'reconnected';
 
 /** Options of a read. */
-export interface RegistryReadOptions {
-  /** Accepts a possibly stale result, which needs no majority. @defaultValue false */
-  readonly stale?: boolean;
-}
+export interface RegistryReadOptions extends Given<typeof readOptions> {}
 
 /** Conditions of a write. If one does not hold, the write rejects with `conflict`. */
-export interface RegistryWriteOptions {
-  /** Compare-and-set: the revision that the key must have, or 0 if it must not exist. */
-  readonly ifRevision?: number;
-  /** The registry refuses the write unless this lock is still held. */
-  readonly lock?: Pick<RegistryLock, 'condition'>;
-}
+export interface RegistryWriteOptions extends Given<typeof writeOptions> {}
 
 /** Options of `put`. */
-export interface RegistryPutOptions extends RegistryWriteOptions {
-  /**
-   * Deletes the key when this node's session ends. The next session restores it, unless the key exists again.
-   * @defaultValue false
-   */
-  readonly ephemeral?: boolean;
-}
+export interface RegistryPutOptions extends Given<typeof putOptions> {}
 
 /**
  * An event of a watch. A `snapshot` is complete and replaces all that came before. `changes` are those of one commit.
@@ -48,13 +35,7 @@ export type RegistryEvent =
   | { readonly type: 'changes'; readonly revision: number; readonly changes: readonly RegistryChange[] };
 
 /** Options of `watch`. */
-export interface RegistryWatchOptions {
-  /**
-   * Sends no snapshot, but every change after this revision. The watch fails with `compacted` if they are no longer
-   * known.
-   */
-  readonly afterRevision?: number;
-}
+export interface RegistryWatchOptions extends Given<typeof watchOptions> {}
 
 /** The proof that this node is alive. Locks and ephemeral keys belong to it. */
 export interface RegistrySession {
@@ -68,17 +49,10 @@ export interface RegistrySession {
 }
 
 /** Options of `lock` and `elect`. A wait that ends without the lock leaves the queue. */
-export interface LockOptions {
-  /** Ends the wait with `cancelled`. It has no effect on a lock that is held. */
-  readonly signal?: AbortSignal;
-  /** Ends the wait with `deadline-exceeded`. `'0s'` tries once. @defaultValue no limit: the wait also outlasts a lost connection */
-  readonly wait?: Duration;
-  /** `wait` in milliseconds. */
-  readonly waitMs?: number;
-}
+export interface LockOptions extends Given<typeof lockOptions> {}
 
-/** A lock that was granted. */
-export interface RegistryLock {
+/** A lock that was granted. `await using` releases it. */
+export interface RegistryLock extends AsyncDisposable {
   readonly name: string;
   /** The fencing token. Each later holder of the lock has a higher one. */
   readonly token: number;
@@ -124,8 +98,8 @@ export interface DirectoryEvent {
   readonly entry: DirectoryEntry;
 }
 
-/** An entry of this node in the directory. */
-export interface DirectoryHandle {
+/** An entry of this node in the directory. `await using` removes it. */
+export interface DirectoryHandle extends AsyncDisposable {
   readonly id: string;
   /** Replaces the entry's metadata (its field `facts`). */
   update(metadata: DirectoryFacts): Promise<void>;

@@ -4,6 +4,9 @@
  * runs it. Each command that changes resources is one commit, whose number is its revision.
  */
 import type { Unlisten } from '../../base/listeners.ts';
+import type { Given } from '../../config/field.ts';
+import type { Duration } from '../../config/units.ts';
+import type { commitOptions, waitOptions } from './method-options.ts';
 import type { ResourceFile, ResourceKind } from '../../host/resource-kind.ts';
 import type { StartupPart } from '../../host/startup.ts';
 import type { Concern, RaisedConcern, WeakPoint } from '../../host/node-health.ts';
@@ -87,15 +90,7 @@ export interface ResourceCommit {
 }
 
 /** Options of the commands that commit. */
-export interface CommitOptions {
-  /** Returns the changes, and commits nothing. @defaultValue false */
-  readonly dryRun?: boolean | undefined;
-  /**
-   * Immediately deletes the data that the changed or given resources discard, or have discarded during the last day. @defaultValue
-   * false
-   */
-  readonly purge?: boolean | undefined;
-}
+export interface CommitOptions extends Given<typeof commitOptions> {}
 
 /** A commit in the history. */
 export interface ResourceRevision extends Omit<ResourceCommit, 'dryRun'> {
@@ -168,10 +163,14 @@ export interface Resources {
   /** The report of each member. It needs no registry. */
   status(): Promise<readonly NodeReport[]>;
   /**
-   * Waits until each member has applied the revision or failed, at most `timeoutMs` (default 10000). The reports list
+   * Waits until each member has applied the revision or failed, for at most `timeout` (default 10 s). The reports list
    * only the resources that are starting, have failed or have a note.
    */
-  wait(revision: number, timeoutMs?: number): Promise<readonly NodeReport[]>;
+  wait(
+    revision: number,
+    timeout?: Duration | number,
+    options?: Given<typeof waitOptions>,
+  ): Promise<readonly NodeReport[]>;
   /** Adds a kind on this node. The returned function removes it and stops its resources. */
   define(name: string, kind: ResourceKind): Unlisten;
 }

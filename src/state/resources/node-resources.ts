@@ -151,4 +151,4 @@ export class NodeResources implements Resources, ClusterConfig {
 
 /** The error message for a node that has no registry. */
 export const noRegistryMessage =
-  "resources need a registry, and this node knows none: start one node with --registry --data DIR, or with { registry: true, data: 'DIR' }";
+  "resources need a registry, and this node has found no voter yet: start the voters. Only if the cluster has never had a registry, start one node with --registry --data DIR, or with { registry: true, data: 'DIR' }";

@@ -27,10 +27,13 @@ import { registry as registryFeature } from '../registry/feature.ts';
 import type { RegistryProvider } from '../registry/api/registry-backend.ts';
 import { nodeSinksOf } from '../sinks/api/node-sinks-of.ts';
 import { unlistDeleted } from './unlist-deleted.ts';
-import { boolean, fields, list, text } from '../../config/kinds.ts';
+import { list, text } from '../../config/kinds.ts';
 import { read } from '../../config/read.ts';
 import { findYamlLimits } from '../../config/yaml-limits.ts';
 import type { Field } from '../../config/field.ts';
+import { readArgument } from '../../config/method-options.ts';
+import { unlessAborted } from '../../base/abort-listener.ts';
+import { commitOptions, waitOptions, waitTimeout } from './method-options.ts';
 import { resourceMetrics } from './resource-metrics.ts';
 import { refuseDeleted, warnOfData } from './tenants/deleted-tenants.ts';
 import { NodeTenants } from './tenants/node-tenants.ts';
@@ -50,8 +53,6 @@ export interface ResourcesHostOptions {
   readonly resources: { readonly codeKey?: string };
   readonly registry: { readonly backend?: RegistryProvider | undefined };
 }
-
-const commitFields = fields({ dryRun: boolean(), purge: boolean() });
 
 /**
  * Starts the feature `resources`, which runs the YAML documents that are stored in the registry. It wires up:
@@ -188,21 +189,23 @@ function createCheckerDeps(
 function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: ResourceEditor): Omit<Resources, 'define'> {
   const { codeKey } = node.options.resources;
   return {
-    apply: async (sources, options = {}) =>
-      editor.apply(await readResourceFiles(sources, codeKey), read(commitFields, options)),
+    apply: async (sources, options) =>
+      editor.apply(await readResourceFiles(sources, codeKey), commitOptions.read('resources.apply', options)),
     diff: async (sources) => editor.diff(await readResourceFiles(sources, codeKey)),
     get: (filter) => editor.get(filter),
     history: (filter) => editor.history(filter),
-    rollback: (revision, filter, options = {}) => editor.rollback(revision, filter, read(commitFields, options)),
-    delete: (ids, options = {}) => {
+    rollback: (revision, filter, options) =>
+      editor.rollback(revision, filter, commitOptions.read('resources.rollback', options)),
+    delete: (ids, options) => {
       read(list(text(), { expected: "an array of strings, such as ['rule/cool']" }), ids, { path: ['the resources'] });
-      return editor.delete(ids, read(commitFields, options));
+      return editor.delete(ids, commitOptions.read('resources.delete', options));
     },
     status: () => collectReports(node, {}),
-    wait: (revision, waitMs = 10_000) => {
+    wait: (revision, timeout = 10_000, options) => {
+      const { signal } = waitOptions.read('resources.wait', options);
       checkInteger('the revision', revision, 0, Number.MAX_SAFE_INTEGER);
-      checkInteger('timeoutMs', waitMs, 0, 86_400_000);
-      return collectReports(node, { revision, waitMs });
+      const reports = collectReports(node, { revision, waitMs: readArgument('timeout', waitTimeout, timeout) });
+      return signal === undefined ? reports : unlessAborted(reports, signal);
     },
   };
 }

@@ -1,8 +1,8 @@
-import { choice, code, converted, count, duration, fields, list, text } from '../../config/kinds.ts';
-import { read } from '../../config/read.ts';
-import type { Duration } from '../../config/units.ts';
-import { ClusterError, errorText, readField } from '../../base/errors.ts';
+import { choice, converted, count, duration, list, text } from '../../config/kinds.ts';
+import { ClusterError, errorText } from '../../base/errors.ts';
 import { pickRandom, SeededRandom } from '../../base/random.ts';
+import { methodOptions, signal as anySignal } from '../../config/method-options.ts';
+import type { Given } from '../../config/field.ts';
 import { loadFeatures } from '../../host/feature.ts';
 import { features } from '../../node/features.ts';
 import { hasFakeTimers } from '../real-sandbox.ts';
@@ -13,25 +13,7 @@ import { formatStory } from './story.ts';
 import { rsocketLogins } from '../../node/logins/rsocket-feature.ts';
 
 /** Options of `exploreFaults`. */
-export interface ExploreOptions {
-  /** The number of runs with faults. One run without faults comes before them. @defaultValue 50 */
-  readonly seeds?: number;
-  /** The seed of the first run with faults. Another value tries other runs. @defaultValue 1 */
-  readonly firstSeed?: number;
-  /** The steps of the workload in each run, up to 1000. @defaultValue 8 */
-  readonly steps?: number;
-  /** The kinds of faults to try. @defaultValue all */
-  readonly faults?: readonly FaultKind[];
-  /** The simulated time between the last step or fault and the check `atEnd`. Quiet time is skipped, so it can be days. @defaultValue `1m` */
-  readonly settle?: Duration;
-  /** The replay string that a failure has printed. Only that run is executed. */
-  readonly replay?: string;
-  /**
-   * Aborts the search, which then rejects with the signal's reason. Vitest and `node:test` give each test a signal that
-   * is aborted at its timeout.
-   */
-  readonly signal?: AbortSignal;
-}
+export interface ExploreOptions extends Given<typeof exploreOptions> {}
 
 /** The statistics of a search that found no failure. */
 export interface Explored {
@@ -45,14 +27,24 @@ export interface Explored {
   readonly fingerprint: number;
 }
 
-const exploreFields = fields({
+const exploreOptions = methodOptions({
+  /** The number of runs with faults. One run without faults comes before them. */
   seeds: count({ defaultValue: 50, min: 0 }),
+  /** The seed of the first run with faults. Another value tries other runs. */
   firstSeed: count({ defaultValue: 1 }),
+  /** The steps of the workload in each run, up to 1000. */
   steps: count({ defaultValue: 8, max: 1000 }),
+  /** The kinds of faults to try. @defaultValue all */
   faults: list(choice(faultKinds)),
+  /** The simulated time between the last step or fault and the check `atEnd`. Quiet time is skipped, so it can be days. */
   settleMs: duration({ defaultValue: '1m' }),
+  /** The replay string that a failure has printed. Only that run is executed. */
   replay: converted(text(), parsePlan),
-  signal: code<AbortSignal>('an AbortSignal', (value) => typeof readField(value, 'throwIfAborted') === 'function'),
+  /**
+   * Aborts the search, which then rejects with the signal's reason. Vitest and `node:test` give each test a signal that
+   * is aborted at its timeout.
+   */
+  signal: anySignal(),
 });
 
 /**
@@ -67,7 +59,15 @@ export async function exploreFaults(
   createTest: (world: SimWorld) => ProgramTest,
   options: ExploreOptions = {},
 ): Promise<Explored> {
-  const { seeds, firstSeed, steps, faults = faultKinds, settleMs, replay, signal } = read(exploreFields, options);
+  const {
+    seeds,
+    firstSeed,
+    steps,
+    faults = faultKinds,
+    settleMs,
+    replay,
+    signal,
+  } = exploreOptions.read('exploreFaults', options);
   if (typeof createTest !== 'function') {
     throw new ClusterError(
       'invalid-options',

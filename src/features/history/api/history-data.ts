@@ -69,3 +69,6 @@ export interface HistoryEntry {
    */
   readonly value: unknown;
 }
+
+/** Maximum number of characters in a path, and in the name of an entry. */
+export const pathLengthMax = 256;

@@ -2,6 +2,7 @@ import { durationToText } from '../../../config/units.ts';
 import { timeToText } from '../../../base/date-text.ts';
 import { escapeControls } from '../../../base/log-text.ts';
 import { toJson } from '../../../base/plain-json.ts';
+import { aggregateNames } from '../method-options.ts';
 import type { CommandRuntime } from '../../../host/commands/command.ts';
 import { eachPage } from '../../../host/operations/paging.ts';
 import type {
@@ -13,7 +14,6 @@ import type {
   HistoryPoint,
 } from '../api.ts';
 import { resultToRows } from '../query/result-rows.ts';
-import { aggregateNames } from '../query/query-fields.ts';
 import { openZone } from '../query/time-text.ts';
 
 /** Lag of the store above which a note is printed. */

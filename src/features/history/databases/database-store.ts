@@ -2,6 +2,7 @@ import type { CancelToken } from '../../../base/cancel.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { majorityMs } from '../../../base/time/cautious-time.ts';
+import { entryKinds } from '../method-options.ts';
 import { listNames } from '../../../host/node-health.ts';
 import type { BridgeInfo } from '../../bridges/api.ts';
 import { type FeatureBridge, groupBy } from '../../bridges/api/feature-bridge.ts';
@@ -19,7 +20,6 @@ import type {
 } from '../history-store.ts';
 import type { EventRows } from '../intake/history-intake.ts';
 import { readingLimits } from '../intake/reading-limits.ts';
-import { entryKinds } from '../query/query-fields.ts';
 import { joinChanges } from './changes.ts';
 import { type RunStatement, DatabaseReader } from './database-reader.ts';
 import type { HistoryDatabase } from './history-database.ts';

@@ -6,12 +6,12 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
 import { hasFields } from '../../../base/value-paths.ts';
+import { entryKinds } from '../method-options.ts';
 import { findName } from '../../devices/api/device-names.ts';
 import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.ts';
 import type { RecordedEvent, EventRows } from '../intake/history-intake.ts';
 import { findStorable, isStorablePath, isStorableTime } from '../intake/reading-limits.ts';
 import { findMeaning } from '../intake/topic-meaning.ts';
-import { entryKinds } from '../query/query-fields.ts';
 import type { Change } from './changes.ts';
 
 /**

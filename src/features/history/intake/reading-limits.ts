@@ -1,6 +1,7 @@
 import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
 import { isWellFormed, utf8Length } from '../../../base/text.ts';
 import { toJson } from '../../../base/plain-json.ts';
+import { pathLengthMax } from '../api/history-data.ts';
 import type { HistoryValue } from '../api.ts';
 
 /**
@@ -10,8 +11,7 @@ import type { HistoryValue } from '../api.ts';
 export const readingLimits = {
   /** Maximum number of readings in one report. */
   readingsMax: 2000,
-  /** Maximum number of characters in a path, and in the name of an entry. */
-  pathLengthMax: 256,
+  pathLengthMax,
   /** Maximum size of a string, and of an entry's value as JSON. */
   textBytesMax: 16_384,
   /** Maximum heap size of the properties of one report or point, which are processed without yielding. */

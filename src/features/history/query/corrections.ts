@@ -2,11 +2,12 @@
  * Corrects a device history: deletes wrong readings, and moves the readings of one device to another. These operations
  * are validated here, and not in the stores.
  */
-import { boolean, data, fields, list, text } from '../../../config/kinds.ts';
+import { fields } from '../../../config/kinds.ts';
 import { read } from '../../../config/read.ts';
 import { timeToText } from '../../../base/date-text.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { findTenant } from '../../../base/tenant-names.ts';
+import { moveOptions, removeRangeOptions } from '../method-options.ts';
 import { toName } from '../../devices/api/device-names.ts';
 import type { HistoryCorrected } from '../api.ts';
 import type { DeviceRange, NamedStore } from '../history-store.ts';
@@ -14,7 +15,7 @@ import { readingLimits } from '../intake/reading-limits.ts';
 import { replacedMarker } from '../machine/summary.ts';
 import { type DeviceCriteria, type QueryContext, chooseStores, productOf, requireDevices } from './choose-devices.ts';
 import { correctLatest } from './correct-latest.ts';
-import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './query-fields.ts';
+import { callerShape, readRange, readTime, type TimeRange } from './query-fields.ts';
 
 /** The number of readings in a range, and the times of the first and the last. */
 interface Extent {
@@ -27,15 +28,8 @@ interface Extent {
   readonly marked: Set<string>;
 }
 
-const { history, from, to, zone, properties } = selectionShape;
-const shared = { ...callerShape, history, device: data({ required: true }), dryRun: boolean({ defaultValue: false }) };
-const rangeFields = fields({ ...shared, from, to, time: data(), zone, properties });
-const moveFields = fields({
-  ...shared,
-  target: data({ required: true }),
-  meters: list(text({ max: readingLimits.pathLengthMax }), { defaultValue: [], max: 1000 }),
-  merge: boolean({ defaultValue: false }),
-});
+const rangeFields = fields({ ...callerShape, ...removeRangeOptions.shape });
+const moveFields = fields({ ...callerShape, ...moveOptions.shape });
 const allTime = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefined };
 
 /** Implements `History.removeRange`. */

@@ -2,81 +2,30 @@
  * Declares and parses the fields of history queries, which come from programs, command-line flags and URL parameters.
  */
 import type { Resolved } from '../../../config/field.ts';
-import { choice, count, data, fields, list, map, text } from '../../../config/kinds.ts';
+import { count, fields, list } from '../../../config/kinds.ts';
 import { findDurationMs } from '../../../config/units.ts';
 import { optionError } from '../../../base/option-checks.ts';
 import { readingLimits } from '../intake/reading-limits.ts';
 import { toTimeInZone } from '../../../base/time/zone-offsets.ts';
+import { entriesOptions, nameField, pointsOptions, queryOptions, rangeFields, readOptions } from '../method-options.ts';
 import { findDateMs, findWrittenTime, openZone } from './time-text.ts';
-
-export const aggregateNames = [
-  'min',
-  'max',
-  'sum',
-  'mean',
-  'count',
-  'first',
-  'last',
-  'increase',
-  'timeMean',
-  'integral',
-  'hoursInState',
-  'sumOfLast',
-  'median',
-  'p90',
-  'p95',
-  'p99',
-] as const;
-
-export const entryKinds = ['event', 'command', 'connection', 'alarm'] as const;
-
-/** The ways to fill a period that has no readings. */
-export const fills = ['empty', 'previous', 'linear', 'zero'] as const;
-
-const name = text({ max: 1100 });
 
 /**
  * The fields that restrict a query to the permissions of a user: the device selectors that the user's role permits
  * (`scope`), and the tenant. The operation that handles the user's request adds them.
  */
-export const callerShape = { scope: list(name), tenant: name };
-
-const rangeShape = {
-  ...callerShape,
-  product: name,
-  labels: map(text({ min: 0 }), { max: 100 }),
-  devices: list(name, { max: 1000 }),
-  parent: name,
-  history: name,
-  from: data(),
-  to: data(),
-  zone: text({ defaultValue: 'UTC', max: 100 }),
-};
+export const callerShape = { scope: list(nameField), tenant: nameField };
 
 /** The fields that select readings. */
-export const selectionShape = { ...rangeShape, properties: list(name, { min: 1, max: 1000 }) };
-const pagingShape = { limit: count({ defaultValue: 1000, max: 10_000 }), after: text({ min: 0, max: 10_000 }) };
+export const selectionShape = { ...callerShape, ...readOptions.shape };
 
 /** The fields of each kind of query. The node that runs a query validates them. */
 export const queryFields = {
-  range: fields(rangeShape),
+  range: fields({ ...callerShape, ...rangeFields.shape }),
   read: fields(selectionShape),
-  points: fields({ ...selectionShape, ...pagingShape }),
-  entries: fields({
-    ...rangeShape,
-    ...pagingShape,
-    kinds: list(choice(entryKinds), { defaultValue: entryKinds, max: 100 }),
-    name,
-  }),
-  query: fields({
-    ...selectionShape,
-    every: data(),
-    aggregates: list(choice(aggregateNames), { defaultValue: ['mean'], min: 1, max: 100 }),
-    by: text({ defaultValue: 'device', pattern: /^(?:device|all|label:.+)$/s, expected: 'device, all or label:NAME' }),
-    fill: choice(fills, { defaultValue: 'empty' }),
-    state: data(),
-    valuesMax: count(),
-  }),
+  points: fields({ ...callerShape, ...pointsOptions.shape }),
+  entries: fields({ ...callerShape, ...entriesOptions.shape }),
+  query: fields({ ...callerShape, ...queryOptions.shape, valuesMax: count() }),
 };
 
 /** The validated fields that select devices and times. */
@@ -89,7 +38,7 @@ export interface TimeRange {
 }
 
 /** Resolves `from` and `to`. `to` defaults to now, and `from` to one hour before `to`. Throws `invalid-options`. */
-export function readRange({ from, to, zone }: Pick<RangeRequest, 'from' | 'to' | 'zone'>, nowMs: number): TimeRange {
+export function readRange({ from, to, zone }: { readonly from?: unknown; readonly to?: unknown; readonly zone: string }, nowMs: number): TimeRange {
   // `to` is exclusive, so one millisecond is added to include the present.
   const toMs = to === undefined ? nowMs + 1 : readTime('to', to, zone, nowMs);
   const fromMs = from === undefined ? Math.max(0, toMs - 3_600_000) : readTime('from', from, zone, nowMs);

@@ -1,5 +1,5 @@
+import { aggregateNames } from '../method-options.ts';
 import type { HistoryAggregate, HistoryAnswer, HistoryValue } from '../api.ts';
-import { aggregateNames } from './query-fields.ts';
 
 /** One period of one series, with a field for each aggregate. */
 export interface HistoryRow extends Readonly<Partial<Record<HistoryAggregate, HistoryValue | null>>> {

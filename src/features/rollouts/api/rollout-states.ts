@@ -14,3 +14,15 @@ export type RolloutDeviceState =
   | 'done'
   | 'failed'
   | 'skipped';
+
+/** The states of a device in a rollout. */
+export const deviceStates = [
+  'waiting',
+  'absent',
+  'ordered',
+  'downloading',
+  'installing',
+  'done',
+  'failed',
+  'skipped',
+] as const;

@@ -3,6 +3,8 @@
  * A key is the result of a rule's `each`, such as a device id, and has its own windows, timers and alarm. An output is
  * what a rule passes to its actions.
  */
+import type { Given } from '../../../config/field.ts';
+import type { alarmChangeOptions, alarmListOptions, muteOptions, muteTargetFields } from './alarm-options.ts';
 import type { RuleMessage } from '../api.ts';
 
 /** The outcome of an event. Each event that reaches a rule has exactly one. */
@@ -153,13 +155,7 @@ export interface ReceiverTest {
 }
 
 /** Which active alarms to list. */
-export interface AlarmQuery {
-  readonly rule?: string | undefined;
-  /** `next` of the previous page. */
-  readonly after?: string | undefined;
-  /** From 1 to 1000. @defaultValue 100 */
-  readonly limit?: number | undefined;
-}
+export interface AlarmQuery extends Given<typeof alarmListOptions> {}
 
 /** Active alarms in the order of rule and key. */
 export interface AlarmPage {
@@ -178,30 +174,15 @@ export interface AlarmPage {
 }
 
 /** A request to acknowledge or clear an alarm. */
-export interface AlarmRequest {
-  readonly rule: string;
-  readonly key: string;
-  /** If set, the request fails if the key now has another alarm. */
-  readonly id?: string | undefined;
-  /** At a hub: the edge that has the alarm. It is needed only without `id`, if several clusters have the key. */
-  readonly edge?: string | undefined;
-  /** At most 256 characters. */
-  readonly by?: string | undefined;
-  /** At most 1024 characters. */
-  readonly note?: string | undefined;
-}
+export interface AlarmRequest extends Given<typeof alarmChangeOptions> {}
 
 /** Selects the alarms of a mute. At least one field must be set, and all that are set must match. */
-export interface MuteTarget {
-  readonly rule?: string | undefined;
-  /** `product/id`. */
-  readonly device?: string | undefined;
-  readonly product?: string | undefined;
-  /** `name=value`, spelled exactly as the devices have it. */
-  readonly label?: string | undefined;
-}
+export interface MuteTarget extends Given<typeof muteTargetFields> {}
 
-/** A request for a maintenance window. It has either `untilMs` or `forMs`, and ends within a year. */
+/** Options of `mute`. They have a target, and either `until` or `for`. The window ends within a year. */
+export interface MuteOptions extends Given<typeof muteOptions> {}
+
+/** A request for a maintenance window, as it is sent to a node. */
 export interface MuteRequest extends MuteTarget {
   /** In milliseconds since 1970. @defaultValue now */
   readonly fromMs?: number | undefined;
@@ -237,7 +218,7 @@ export interface Alarms {
   /** Clears an alarm manually. Rejects with `not-found`. */
   clear(request: AlarmRequest): Promise<Alarm>;
   /** Mutes alarms for a time. Rejects with `invalid-value`, or with `not-found` for a label that no device has. */
-  mute(request: MuteRequest): Promise<MuteChange>;
+  mute(options: MuteOptions): Promise<MuteChange>;
   /** Ends a mute now. Rejects with `not-found`. */
   unmute(id: string): Promise<MuteChange>;
   /** Lists the current and scheduled mutes, sorted by start time. */

@@ -6,6 +6,8 @@
 import { ClusterError, readField } from '../../../base/errors.ts';
 import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
 import { sleep } from '../../../base/time/waiting.ts';
+import { withoutUndefined } from '../../../base/option-checks.ts';
+import { alarmChangeOptions, alarmListOptions, muteOptions } from '../api/alarm-options.ts';
 import { alarmQueryFor040 } from '../../../host/upgrade-from-0.4.ts';
 import { findStringField, readAlarmRequest } from '../state/alarm-requests.ts';
 import type { OwnAlarms } from '../state/own-alarms.ts';
@@ -44,9 +46,15 @@ const movingBackoff: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
  * which has the clock, a list does not wait for keys that are moving.
  */
 export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<Pick<HostNode, 'parts'>>): Alarms {
+  const alarms = withEdgeAlarms(node.rpc, activeAlarms(node));
   return {
-    ...withEdgeAlarms(node.rpc, activeAlarms(node)),
-    mute: (request) => callWire(node.rpc, muteWire, request, {}),
+    list: async (query) => alarms.list(alarmListOptions.read('alarms.list', query)),
+    acknowledge: async (request) => alarms.acknowledge(alarmChangeOptions.read('alarms.acknowledge', request)),
+    clear: async (request) => alarms.clear(alarmChangeOptions.read('alarms.clear', request)),
+    mute: async (options) => {
+      const { from, until, ...request } = muteOptions.read('alarms.mute', options);
+      return callWire(node.rpc, muteWire, withoutUndefined({ ...request, fromMs: from, untilMs: until }), {});
+    },
     unmute: (id) => callWire(node.rpc, unmuteWire, { id }, {}),
     mutes: () => callWire(node.rpc, mutesWire, {}, {}),
   };

@@ -1,6 +1,8 @@
 import { ClusterError } from '../../../base/errors.ts';
-import { checkInteger, checkOptionNames, describeGiven } from '../../../base/option-checks.ts';
+import { checkInteger, describeGiven } from '../../../base/option-checks.ts';
 import { isWellFormed, utf8Length } from '../../../base/text.ts';
+import { data } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
 import type { RegistryCommit, RegistryWrite } from './registry-backend.ts';
 
 const pathBytesMax = 700;
@@ -9,7 +11,7 @@ const commitBytesMax = 8_000_000;
 /** The size of a write or a condition in addition to its strings. */
 const overheadBytes = 16;
 const pathPattern = /^(?:\/(?!\.\.?(?:\/|$))[^/\p{Cc}\p{Cs}]+)+$/u;
-const commitNames = new Set(['conditions', 'writes']);
+const commitOptions = methodOptions({ conditions: data(), writes: data() });
 
 /** Throws unless the value is the path of a key. Returns its size. */
 export function checkPath(path: unknown): number {
@@ -37,7 +39,7 @@ export function nameToPath(root: string, name: unknown): string {
 
 /** Validates a commit. Throws `invalid-value`, `invalid-options` or `too-large`. */
 export function checkCommit(commit: RegistryCommit): void {
-  checkOptionNames(commit, commitNames, 'commit');
+  commitOptions.read('registry.commit', commit);
   const { conditions = [], writes } = commit;
   if (![conditions, writes].every((list) => Array.isArray(list))) throw invalid('writes and conditions must be lists');
   let bytes = 0;

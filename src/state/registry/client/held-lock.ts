@@ -57,6 +57,10 @@ export class HeldLock implements RegistryLock {
     return this.#releasing;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+
   #watch(context: ClientContext): void {
     const lose = (reason: unknown): void => {
       this.#end(reason);

@@ -4,20 +4,18 @@ import { distinctUntilChanged } from 'rxjs/internal/operators/distinctUntilChang
 import { map } from 'rxjs/internal/operators/map';
 import { onAbort, unlessAborted } from '../../../base/abort-listener.ts';
 import { after } from '../../../base/clock.ts';
-import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
-import { checkNumber, checkOptionNames, optionError } from '../../../base/option-checks.ts';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.ts';
 import { endsInTime } from '../../../base/time/waiting.ts';
 import type { RegistryEntry } from '../api/registry-backend.ts';
-import type { Leader, LockOptions, RegistryLock, RegistrySession } from '../api.ts';
+import type { Leader, RegistryLock, RegistrySession } from '../api.ts';
 import type { ClientContext } from './client-context.ts';
 import { HeldLock } from './held-lock.ts';
 import { QueuePlace } from './queue-place.ts';
 import { retryUntilAborted, retryMs } from './retry-until-aborted.ts';
 import { nameToPath } from '../api/registry-checks.ts';
 import { applyEvent, watchPath } from './watch-path.ts';
-import { findGivenMs } from '../../../config/given-time.ts';
-
-const optionNames = new Set(['signal', 'wait', 'waitMs']);
+import type { Resolved } from '../../../config/field.ts';
+import type { lockOptions } from '../method-options.ts';
 
 interface LockRequest {
   readonly name: string;
@@ -49,15 +47,14 @@ export class Locks {
    * Waits for the lock `name` below `root`, which is `/locks` or `/elections`. `value` is stored in the contender's
    * key.
    */
-  async acquire(root: string, name: string, value: string, options: LockOptions): Promise<RegistryLock> {
+  async acquire(
+    root: string,
+    name: string,
+    value: string,
+    options: Resolved<typeof lockOptions>,
+  ): Promise<RegistryLock> {
     const { clock, stopped } = this.#context;
-    checkOptionNames(options, optionNames, 'a lock');
-    const { signal } = options;
-    const waitMs = findGivenMs('option wait', options.wait, options.waitMs) ?? Infinity;
-    if (signal !== undefined && readField(signal, 'aborted') === undefined) {
-      throw optionError('option signal', 'give an AbortSignal', signal);
-    }
-    if (waitMs !== Infinity) checkNumber('option waitMs', waitMs, 0, 0x7fff_ffff);
+    const { signal, waitMs = Infinity } = options;
     const waitController = new AbortController();
     const request = {
       name,

@@ -1,8 +1,10 @@
 import { BehaviorSubject } from 'rxjs/internal/BehaviorSubject';
-import type { Observable } from 'rxjs/internal/Observable';
+import { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
-import { ClusterError, readField } from '../../../base/errors.ts';
-import { checkInteger, checkObject, checkOptionNames } from '../../../base/option-checks.ts';
+import { takeUntil } from 'rxjs/internal/operators/takeUntil';
+import { onAbort } from '../../../base/abort-listener.ts';
+import { ClusterError } from '../../../base/errors.ts';
+import { lockOptions, putOptions, readOptions, watchOptions, writeOptions } from '../method-options.ts';
 import type {
   CommitResult,
   RegistryBackend,
@@ -51,11 +53,6 @@ export interface RegistryClientOptions extends RegistryContext {
   readonly drained?: AbortSignal;
 }
 
-// Option names are validated, because a misspelt condition would make a write unconditional.
-const deleteOptionNames = new Set(['ifRevision', 'lock']);
-const putOptionNames = new Set([...deleteOptionNames, 'ephemeral']);
-const watchOptionNames = new Set(['afterRevision']);
-
 /**
  * Implements `Registry` for one process, on top of any backend: the embedded registry or an external store. A backend
  * has only keys, commits, watches and sessions. This class adds locks, elections, the service directory, the renewal of
@@ -101,22 +98,22 @@ export class RegistryClient implements Registry {
     return this.#state.asObservable();
   }
 
-  get(path: string, options?: RegistryReadOptions): Promise<RegistryEntry | undefined> {
-    return this.#context.backend.get(path, options?.stale === true);
+  async get(path: string, options?: RegistryReadOptions): Promise<RegistryEntry | undefined> {
+    return this.#context.backend.get(path, readOptions.read('registry.get', options).stale);
   }
 
-  list(path: string, options?: RegistryReadOptions): Promise<RegistryListing> {
-    return this.#context.backend.list(path, options?.stale === true);
+  async list(path: string, options?: RegistryReadOptions): Promise<RegistryListing> {
+    return this.#context.backend.list(path, readOptions.read('registry.list', options).stale);
   }
 
   async children(path: string, options?: RegistryReadOptions): Promise<readonly string[]> {
-    const { entries } = await this.list(path, options);
+    const { entries } = await this.#context.backend.list(path, readOptions.read('registry.children', options).stale);
     const level = path === '/' ? 1 : path.split('/').length;
     return [...new Set(entries.flatMap((entry) => entry.path.split('/')[level] ?? []))].toSorted();
   }
 
-  async put(path: string, value: string, options: RegistryPutOptions = {}): Promise<number> {
-    checkOptionNames(options, putOptionNames, 'put');
+  async put(path: string, value: string, given?: RegistryPutOptions): Promise<number> {
+    const options = putOptions.read('registry.put', given);
     if (options.ephemeral !== true) return this.#write({ type: 'put', path, value }, options);
     const write = async (): Promise<number> =>
       this.#write({ type: 'put', path, value, session: (await this.session()).id }, options);
@@ -124,9 +121,8 @@ export class RegistryClient implements Registry {
     return options.lock === undefined ? this.#ephemeral.remember(path, value, write) : write();
   }
 
-  async delete(path: string, options: RegistryWriteOptions = {}): Promise<void> {
-    checkOptionNames(options, deleteOptionNames, 'delete');
-    await this.#write({ type: 'delete', path }, options);
+  async delete(path: string, options?: RegistryWriteOptions): Promise<void> {
+    await this.#write({ type: 'delete', path }, writeOptions.read('registry.delete', options));
   }
 
   async commit(commit: RegistryCommit): Promise<CommitResult> {
@@ -138,11 +134,12 @@ export class RegistryClient implements Registry {
     return result;
   }
 
-  watch(path: string, options: RegistryWatchOptions = {}): Observable<RegistryEvent> {
+  watch(path: string, options?: RegistryWatchOptions): Observable<RegistryEvent> {
     return defer(() => {
-      checkOptionNames(options, watchOptionNames, 'watch');
-      checkInteger('option afterRevision', options.afterRevision ?? 0, 0, Number.MAX_SAFE_INTEGER);
-      return watchPath(this.#context, path, options.afterRevision);
+      const { afterRevision, signal } = watchOptions.read('registry.watch', options);
+      const events = watchPath(this.#context, path, afterRevision);
+      if (signal === undefined) return events;
+      return events.pipe(takeUntil(new Observable<void>((aborted) => onAbort(signal, () => aborted.next()))));
     });
   }
 
@@ -150,12 +147,12 @@ export class RegistryClient implements Registry {
     return this.#sessions.session();
   }
 
-  lock(name: string, options: LockOptions = {}): Promise<RegistryLock> {
-    return this.#locks.acquire('/locks', name, this.#nodeName, options);
+  async lock(name: string, options?: LockOptions): Promise<RegistryLock> {
+    return this.#locks.acquire('/locks', name, this.#nodeName, lockOptions.read('registry.lock', options));
   }
 
-  elect(name: string, value: string, options: LockOptions = {}): Promise<RegistryLock> {
-    return this.#locks.acquire('/elections', name, value, options);
+  async elect(name: string, value: string, options?: LockOptions): Promise<RegistryLock> {
+    return this.#locks.acquire('/elections', name, value, lockOptions.read('registry.elect', options));
   }
 
   leader$(name: string): Observable<Leader | undefined> {
@@ -190,10 +187,7 @@ export class RegistryClient implements Registry {
   async #write(write: RegistryWrite, { ifRevision, lock, ephemeral }: RegistryPutOptions): Promise<number> {
     const { path } = write;
     const conditions = ifRevision === undefined ? [] : [{ path, revision: ifRevision }];
-    if (lock !== undefined) {
-      checkObject('option lock', 'give the lock itself, with its condition', readField(lock, 'condition'));
-      conditions.push(lock.condition);
-    }
+    if (lock !== undefined) conditions.push(lock.condition);
     // A write that replaces a restorable ephemeral key with anything else ends its restoring. That happens before the
     // commit, so that a concurrent restore cannot bring the old value back, and is undone if the commit is refused.
     const endsRestoring = (ephemeral !== true || lock !== undefined) && this.#ephemeral.has(path);

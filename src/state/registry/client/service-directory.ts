@@ -2,7 +2,8 @@ import type { Observable } from 'rxjs/internal/Observable';
 import { defer } from 'rxjs/internal/observable/defer';
 import { mergeMap } from 'rxjs/internal/operators/mergeMap';
 import { ClusterError, readField } from '../../../base/errors.ts';
-import { checkObject } from '../../../base/option-checks.ts';
+import { code } from '../../../config/kinds.ts';
+import { readArgument } from '../../../config/method-options.ts';
 import type { RegistryEntry } from '../api/registry-backend.ts';
 import type { DirectoryEntry, DirectoryEvent, DirectoryFacts, DirectoryHandle, Registry } from '../api.ts';
 import type { ClientContext } from './client-context.ts';
@@ -13,6 +14,7 @@ import { applyEvent, type KeyDifference, watchPath } from './watch-path.ts';
 export type NodeMetadata = Omit<DirectoryEntry, 'service' | 'id' | 'facts'>;
 
 const root = '/services';
+const factsField = code("an object, such as { queue: 'mail' }", (value) => typeof value === 'object' && value !== null);
 
 /** Instances of services, as ephemeral keys `/services/SERVICE/ID` with JSON values. */
 export class ServiceDirectory {
@@ -43,7 +45,7 @@ export class ServiceDirectory {
     };
     const update = async (metadata: DirectoryFacts): Promise<void> => {
       if (hasLeft) throw new ClusterError('not-found', `${id} has left service ${service}; register again`);
-      checkObject('facts', "give an object, such as { queue: 'mail' }", metadata);
+      readArgument('facts', factsField, metadata);
       const value = JSON.stringify({ service, id, ...nodeMetadata, facts: metadata });
       await inOrder(() => this.#keys.put(path, value, { ephemeral: true }));
     };
@@ -56,7 +58,7 @@ export class ServiceDirectory {
       if (this.#counts.get(service) === count) this.#counts.set(service, count - 1);
       throw error;
     });
-    return { id, update, leave };
+    return { id, update, leave, [Symbol.asyncDispose]: leave };
   }
 
   async instances(service: string): Promise<readonly DirectoryEntry[]> {

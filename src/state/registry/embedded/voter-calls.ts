@@ -35,11 +35,11 @@ const callsMax = 100_000;
 const searchTickMs = 50;
 const idleTickMs = 250;
 
-/** The error for a cluster that has no voters. */
+/** The error of a node that knows no voter. It cannot tell whether they have not started yet, or there are none. */
 export function noRegistryError(): ClusterError {
   const advice =
-    'if its voters are down, start them. Otherwise start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
-  return new ClusterError('not-found', `this cluster has no registry: ${advice}`);
+    'start the voters, and check the seeds. Only if the cluster has never had a registry, start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
+  return new ClusterError('not-found', `this node has found no voter of the registry yet: ${advice}`);
 }
 
 /**

@@ -136,14 +136,16 @@ describe('a mute', () => {
       { rule: '', forMs: 1 },
       { rule: 'r', untilMs: 5 },
       { rule: 'r', forMs: 1e11 },
-      { rule: 'r', forMs: Number.NaN },
-      { rule: 'r', devices: ['p/1'], forMs: 1000 },
       { device: 'p/*', forMs: 1000 },
       { device: 'p', forMs: 1000 },
       { label: 'north', forMs: 1000 },
     ];
     for (const request of wrong) {
       await assert.rejects(mute(request), { code: 'invalid-value' }, JSON.stringify(request));
+    }
+    const misspelt = { rule: 'r', devices: ['p/1'], forMs: 1000 };
+    for (const request of [{ rule: 'r', forMs: Number.NaN }, misspelt]) {
+      await assert.rejects(mute(request), { code: 'invalid-options' }, JSON.stringify(request));
     }
   });
 

@@ -1,0 +1,16 @@
+/** The options of the methods of `node.shared`. */
+
+import { duration } from '../../config/kinds.ts';
+import { methodOptions, signal } from '../../config/method-options.ts';
+
+export const writeOptions = methodOptions({
+  /** The entry is deleted after this time, at most about 300 years. @defaultValue it stays */
+  ttlMs: duration({ max: 1e13 }),
+});
+
+export const takeOptions = methodOptions({
+  /** How long to wait for an item. */
+  waitMs: duration({ min: 0, defaultValue: 0 }),
+  /** Ends the wait with `cancelled`. An item that is already in transit is still returned. */
+  signal: signal(),
+});
