@@ -32,13 +32,18 @@ export function read(field: Field, value: unknown, options: ReadOptions = {}): u
   const errors: FieldError[] = [];
   const result = readValue(field, { value, asWritten: options.asWritten, path: [], options, errors });
   if (errors.length === 0) return result;
+  throw toReadError(errors, options);
+}
+
+/** Builds the `invalid-options` error that reports these errors together. */
+export function toReadError(errors: readonly FieldError[], options: ReadOptions = {}): ClusterError {
   const lines = errors.slice(0, linesMax).map(({ message }) => message);
   const atLeast = errors.length > errorsMax ? 'at least ' : '';
   if (errors.length > linesMax) lines.push(`and ${atLeast}${errors.length - linesMax} more mistakes`);
   const details = errors.slice(0, errorsMax);
   // Omit `details` for the options of a program: Node would print them with the error, and there are no line numbers to
   // find.
-  throw new ClusterError('invalid-options', lines.join('\n'), options.ownerName === undefined ? { details } : {});
+  return new ClusterError('invalid-options', lines.join('\n'), options.ownerName === undefined ? { details } : {});
 }
 
 const linesMax = 10;

@@ -1,22 +1,14 @@
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
 import type { Duration } from '../../config/units.ts';
-import type { ClusterError } from '../../base/errors.ts';
+import type { Given } from '../../config/field.ts';
+import type { clientOptions, workOptions } from './client-options.ts';
 import type { JobInfo, JobOptions, JobStart, NewJobRun, TypedJobStart } from '../../features/jobs/api.ts';
 import type { JobContract } from '../../features/jobs/define-job.ts';
 import type { WorkTask } from '../../features/workers/api.ts';
 import type { AppendOptions, AppendReceipt, ConsumerOptions } from '../../state/streams/api.ts';
 
 /** Options of `createClient`. */
-export interface ClusterClientOptions {
-  /** An API token, or that of a console without accounts. A function is called for each request. @defaultValue none */
-  readonly token?: string | (() => string | Promise<string>) | undefined;
-  /**
-   * Milliseconds until a request fails with `deadline-exceeded`. A request that a stopping node refuses is repeated
-   * within this time.
-   * @defaultValue 10000
-   */
-  readonly timeoutMs?: number;
-}
+export interface ClusterClientOptions extends Given<typeof clientOptions> {}
 
 interface LeaseOptions {
   /** Tasks that the handler works on at the same time. @defaultValue `limit`, or 1 */
@@ -80,12 +72,7 @@ export interface ClientTask extends WorkTask {
 }
 
 /** Options of `work`. */
-export interface WorkOptions {
-  /** Stops taking tasks when aborted. `work` resolves when the running ones are settled. */
-  readonly signal?: AbortSignal;
-  /** Receives the errors after which the worker continues, also those of the handler. @defaultValue process.emitWarning */
-  readonly onError?: (error: ClusterError) => void;
-}
+export interface WorkOptions extends Given<typeof workOptions> {}
 
 /** The HTTP API of a cluster. It keeps nothing open, so it needs no `close`. Only `work` repeats a request. */
 export interface ClusterClient {

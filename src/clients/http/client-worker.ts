@@ -1,10 +1,11 @@
 import { onAbort } from '../../base/abort-listener.ts';
 import { toErrorRecord } from '../../base/error-record.ts';
 import { ClusterError, readField, withoutCode } from '../../base/errors.ts';
-import { checkFunction, checkOptionNames } from '../../base/option-checks.ts';
+import { checkFunction } from '../../base/option-checks.ts';
 import { retryDelayMs } from '../../base/time/backoff.ts';
 import { every } from '../../base/time/every.ts';
 import { sleep } from '../../base/time/waiting.ts';
+import { toSentOptions, workOptions } from './client-options.ts';
 import { createNodeRandom } from '../../io/nodejs/node-random.ts';
 import { codeToResultError } from '../../features/jobs/api/machine/discarded-result.ts';
 import { findRequestedRetry } from '../../features/jobs/api/job-errors.ts';
@@ -86,11 +87,10 @@ export class ClientWorker {
     options: WorkOptions,
   ) {
     checkFunction('the handler', handler);
-    checkOptionNames(options, new Set(['signal', 'onError']), 'work');
     this.#requests = requests;
     this.#request = request;
     this.#handler = handler;
-    this.#options = options;
+    this.#options = workOptions.read('client.work', options);
     this.#concurrency = request.concurrency ?? Number(readField(request, 'limit') ?? 1);
     this.#freeCount = this.#concurrency;
   }
@@ -156,7 +156,12 @@ export class ClientWorker {
       }
     };
     try {
-      await this.#requests.follow('work/take', toBody({ ...this.#request, ...resumption }), connection, receive);
+      await this.#requests.follow(
+        'work/take',
+        toBody({ ...toSentOptions(this.#request), ...resumption }),
+        connection,
+        receive,
+      );
     } catch (error) {
       // Proxies limit the duration of a response. That is no failure, because the next one resumes it.
       const isCut = lastEvent !== undefined && lastEvent !== 'failed' && readField(error, 'code') === 'link-lost';

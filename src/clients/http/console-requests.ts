@@ -1,9 +1,10 @@
 import { after, type CancelTimer, type Clock } from '../../base/clock.ts';
 import { ClusterError, errorText, isErrorCode, readField } from '../../base/errors.ts';
-import { checkInteger, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { optionError } from '../../base/option-checks.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { retryDelayMs } from '../../base/time/backoff.ts';
 import { sleep } from '../../base/time/waiting.ts';
+import { clientOptions } from './client-options.ts';
 import type { ClusterClientOptions } from './client-types.ts';
 
 /** Idle timeout of an event stream. The node sends a comment every 15 s. */
@@ -22,14 +23,13 @@ export class ConsoleRequests {
 
   constructor(url: string, options: ClusterClientOptions, clock: Clock) {
     this.clock = clock;
-    checkOptionNames(options, new Set(['token', 'timeoutMs']), 'createClient');
+    const { token, timeoutMs } = clientOptions.read('createClient', options);
     if (!/^https?:\/\//.test(url)) {
       throw optionError('the URL', 'give that of the console, such as http://127.0.0.1:7780', url);
     }
-    this.timeoutMs = options.timeoutMs ?? 10_000;
-    checkInteger('timeoutMs', this.timeoutMs, 1, 0x7fff_ffff);
+    this.timeoutMs = timeoutMs;
     this.#base = url.replace(/\/?$/, '/api/');
-    this.#token = options.token;
+    this.#token = token;
   }
 
   /** Sends a POST, or a GET if `body` is `undefined`, and parses the JSON response. */

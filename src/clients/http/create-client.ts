@@ -1,6 +1,7 @@
 import { markAsMayHaveRun, ClusterError, withoutCode } from '../../base/errors.ts';
 import { optionError } from '../../base/option-checks.ts';
 import { utf8Length } from '../../base/text.ts';
+import { toSentOptions } from './client-options.ts';
 import type { JobStart } from '../../features/jobs/api.ts';
 import type { JobContract } from '../../features/jobs/define-job.ts';
 import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
@@ -29,10 +30,11 @@ export function createClient(url: string, options: ClusterClientOptions = {}): C
     );
   return {
     startJob: async (job: Job, run: JobStart) =>
-      (await post<{ isNew: boolean }>(['jobs', 'start'], { ...run, name: toName(job) })).isNew,
-    addJob: async (job, run) => (await post<{ id: string }>(['jobs', 'add'], { ...run, name: toName(job) })).id,
+      (await post<{ isNew: boolean }>(['jobs', 'start'], { ...toSentOptions(run), name: toName(job) })).isNew,
+    addJob: async (job, run) =>
+      (await post<{ id: string }>(['jobs', 'add'], { ...toSentOptions(run), name: toName(job) })).id,
     startJobs: (job: Job, all: readonly JobStart[]) =>
-      startInBatches(all, (runs) => post(['jobs', 'start-many'], { name: toName(job), runs })),
+      startInBatches(all, (runs) => post(['jobs', 'start-many'], { name: toName(job), runs: runs.map(toSentOptions) })),
     jobInfo: (job, id) =>
       requests.requestAnyNode(`jobs/info?${new URLSearchParams({ name: toName(job), id }).toString()}`, undefined),
     append: (stream, value, appendOptions) => post(['streams', stream, 'append'], { ...appendOptions, value }),
@@ -71,7 +73,7 @@ function toBatches(runs: readonly JobStart[]): readonly (readonly JobStart[])[] 
   let batch: JobStart[] = [];
   let bytes = 0;
   for (const run of runs) {
-    const runBytes = utf8Length(toBody(run)) + 1;
+    const runBytes = utf8Length(toBody(toSentOptions(run))) + 1;
     if (batch.length === batchRunsMax || bytes + runBytes > batchBytesMax) {
       batches.push(batch);
       [batch, bytes] = [[], 0];

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
 import type { Language } from './file/field-kinds.ts';
-import type { FieldTools } from './file/fields.ts';
+import type { FieldTools } from './file/settings-group.ts';
 import { SecretRedactor, type SecretSource } from './file/secret-redactor.ts';
 import { must } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';

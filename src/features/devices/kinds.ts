@@ -9,7 +9,6 @@ import type { ProductModel } from './api/product.ts';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { productFields } from './products/product-fields.ts';
-import { DocumentField } from './models/document-field.ts';
 import { readProvisioning } from './provisioning/read-provisioning.ts';
 import { addProducts } from './products/product-files.ts';
 import type { FeatureHost } from '../../host/feature.ts';
@@ -17,6 +16,7 @@ import type { ListenerResources } from './api/document-protocol.ts';
 import { listenerResource } from './listeners/options.ts';
 import { finishNow, finishWithPauses } from '../../base/time/slices.ts';
 import { createYield } from '../../base/time/turns.ts';
+import { DocumentCursor } from '../../config/document-cursor.ts';
 
 /** The fields of a product resource. Its name is the name of the resource, so that field is omitted. */
 const { name: _name, ...productResourceFields } = productFields.shape;
@@ -55,7 +55,7 @@ function createProductKind(node: HostNode): ResourceKind {
     const model = parsedModels.get(document) ?? finishNow(readProductDocument(document));
     // Validate the provisioning secrets, which may refer to environment variables. That happens here rather than in
     // `check`, because the node that checks a document may not have the variables. A tenant gets no access to them.
-    const provisioning = new DocumentField(document.fields, [], document.texts).atAnySpelling('provisioning');
+    const provisioning = new DocumentCursor(document.fields, [], document.texts).atAnySpelling('provisioning');
     readProvisioning(provisioning, model, document.tenant === undefined ? process.env : {});
     return model;
   };

@@ -10,7 +10,13 @@ import type {
   removeRangeOptions,
 } from './method-options.ts';
 import type { DeviceName } from '../devices/api.ts';
-import type { HistoryCompleteness, HistoryEntry, HistoryPoint, HistorySeries, HistoryValue } from './api/history-data.ts';
+import type {
+  HistoryCompleteness,
+  HistoryEntry,
+  HistoryPoint,
+  HistorySeries,
+  HistoryValue,
+} from './api/history-data.ts';
 
 export type {
   HistoryAggregate,

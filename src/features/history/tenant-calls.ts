@@ -97,7 +97,10 @@ export const removeOfTenant: TenantCall<ScopedInput<{ readonly device: DeviceNam
 };
 
 /** Converts the names in a tenant's correction to their cluster-wide form. */
-export function toClusterCorrection<Input extends ScopedInput<Pick<HistoryMove, 'device' | 'history'>>>(input: Input, tenant: string): Input {
+export function toClusterCorrection<Input extends ScopedInput<Pick<HistoryMove, 'device' | 'history'>>>(
+  input: Input,
+  tenant: string,
+): Input {
   return { ...toClusterQuery(input, tenant), device: readName(tenant, input.device) };
 }
 

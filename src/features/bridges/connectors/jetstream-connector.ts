@@ -18,7 +18,7 @@ import type {
 } from '../api/bridge.ts';
 import { firstHost, headersOf, hostToString, requireOneHost, requireString } from './clients.ts';
 import { BatchOutcome, type Refusal } from './outcome.ts';
-import { parseFields } from '../file/fields.ts';
+import { parseFields } from '../file/settings-group.ts';
 import { jetstreamFields, jetstreamSubscriptionFields } from './options.ts';
 
 interface Session {

@@ -16,7 +16,7 @@ import type {
 } from '../api/bridge.ts';
 import { firstHost, headersOf, requireOneHost, requireString, forwardOf, toBuffer } from './clients.ts';
 import { BatchOutcome } from './outcome.ts';
-import { parseFields } from '../file/fields.ts';
+import { parseFields } from '../file/settings-group.ts';
 import { redisFields, redisForwardFields, redisRouteFields } from './options.ts';
 
 interface RedisSettings {

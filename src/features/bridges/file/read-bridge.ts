@@ -10,11 +10,12 @@ import type { BridgeConnector, BridgeEnd } from '../api/bridge.ts';
 import type { StreamDefinition } from '../../../state/streams/api.ts';
 import type { ConnectorState } from '../connector-state.ts';
 import { deliveryFields } from '../options.ts';
-import { Fields, type FieldTools } from './fields.ts';
+import { SettingsGroup, type FieldTools } from './settings-group.ts';
 import { type Forward, readForward, readSubscription, type Route } from './read-routes.ts';
 import { readServers, type ServerEntry } from './read-servers.ts';
 import type { SecretRedactor } from './secret-redactor.ts';
 import type { ReadOptions } from '../../../config/field.ts';
+import { DocumentCursor } from '../../../config/document-cursor.ts';
 
 /** Describes how to select and load a connector. */
 export interface ConnectorEntry {
@@ -91,7 +92,7 @@ export async function readBridge(
     texts === undefined
       ? { from: 'text' }
       : { from: 'file', keepsPlaceholders, variablePrefix: 'BRIDGE_', ...withoutUndefined({ warn }) };
-  const top = new Fields([], fields, texts, { ...tools, options });
+  const top = new SettingsGroup(new DocumentCursor(fields, [], texts), { ...tools, options });
   const servers = readServers(top, secrets);
   const [type, entry] = chooseConnector(top, servers, connectors);
   const items = { forwards: top.groups('forwards', 'from'), subscriptions: top.groups('subscription', 'remoteTopic') };
@@ -116,7 +117,7 @@ export async function readBridge(
 }
 
 function chooseConnector(
-  top: Fields,
+  top: SettingsGroup,
   servers: readonly ServerEntry[],
   connectors: ReadonlyMap<string, ConnectorEntry>,
 ): readonly [string, ConnectorEntry] {
@@ -132,7 +133,7 @@ function schemesOf({ schemes, tlsSchemes }: ConnectorEntry): readonly string[] {
   return [...schemes, ...tlsSchemes];
 }
 
-function readRules(top: Fields): BridgeRules {
+function readRules(top: SettingsGroup): BridgeRules {
   const {
     backoffMs,
     backoffMaxMs,

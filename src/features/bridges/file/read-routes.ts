@@ -15,7 +15,7 @@ import { parseLimitedJson } from '../../../base/json-size.ts';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.ts';
 import { type RouteStrings, hashRouteStrings } from '../machine/route-traits.ts';
 import type { Expression, EventFunction } from './field-kinds.ts';
-import type { Fields } from './fields.ts';
+import type { SettingsGroup } from './settings-group.ts';
 import { fields as declare } from '../../../config/kinds.ts';
 
 /** A parsed item of `subscription`, and the base type of a forward. */
@@ -58,14 +58,14 @@ function groupFields(remote: readonly string[], local: readonly string[]): Field
   ]);
 }
 
-function computeFingerprint(fields: Fields, groups: FieldGroups): string {
+function computeFingerprint(fields: SettingsGroup, groups: FieldGroups): string {
   const sources = { remote: '', local: '', where: '', rest: '' };
   for (const [name, text] of fields.toSortedEntries()) sources[groups.get(name) ?? 'rest'] += `${name}=${text};`;
   return hashRouteStrings(sources);
 }
 
 /** Parses an item of `forwards`. */
-export function readForward(fields: Fields, type: string): Forward {
+export function readForward(fields: SettingsGroup, type: string): Forward {
   const filter = fields.parseField(forwardFields, 'localTopic');
   const from = filter === undefined ? (fields.parseField(forwardFields, 'from') ?? []) : [filterToPattern(filter)];
   const patterns = withFieldError(fields, 'from', () => from.flatMap((text) => parsePattern(text)));
@@ -92,7 +92,7 @@ export function readForward(fields: Fields, type: string): Forward {
 const remoteFilter = declare({ remoteTopic: mqttFilter });
 
 /** Parses an item of `subscription`. Its expressions see the remote topic as `topic`. */
-export function readSubscription(fields: Fields, type: string): Route {
+export function readSubscription(fields: SettingsGroup, type: string): Route {
   fields.captures = ['key', 'messageId'];
   const to = fields.parseField(subscriptionFields, 'to');
   const traits = computeFingerprint(fields, subscriptionGroups);
@@ -113,7 +113,7 @@ export function readSubscription(fields: Fields, type: string): Route {
  * Parses `where`, `value` and `decode`. By default a payload stays bytes, unless an expression reads it or
  * `needsDecodedValue` is set.
  */
-function readValueFields(fields: Fields, needsDecodedValue: boolean): Omit<Route, 'topic' | 'traits'> {
+function readValueFields(fields: SettingsGroup, needsDecodedValue: boolean): Omit<Route, 'topic' | 'traits'> {
   const { where, value, decode } = fields.parseGroup(valueFields);
   const defaultDecoder = needsDecodedValue || where !== undefined || value !== undefined ? 'auto' : 'bytes';
   return { where, value, decode: decoders[decode ?? defaultDecoder] };
@@ -136,7 +136,7 @@ function decodeAny(bytes: Uint8Array): unknown {
 }
 
 /** Runs `convert`, and turns an exception into an error about the field `name`. */
-function withFieldError<Value>(fields: Fields, name: string, convert: () => Value): Value {
+function withFieldError<Value>(fields: SettingsGroup, name: string, convert: () => Value): Value {
   try {
     return convert();
   } catch (error) {
@@ -149,7 +149,7 @@ function withFieldError<Value>(fields: Fields, name: string, convert: () => Valu
  * filled from those of `filter`.
  */
 function readTopic(
-  fields: Fields,
+  fields: SettingsGroup,
   name: string,
   filter: string | undefined,
   defaultTopic: EventFunction<string>,

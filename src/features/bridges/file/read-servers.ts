@@ -2,7 +2,7 @@ import type { Resolved } from '../../../config/field.ts';
 import type { BridgeServer, BridgeTls } from '../api/bridge.ts';
 import { type loginFields, serverFields } from '../options.ts';
 import type { SecretReader } from './field-kinds.ts';
-import type { Fields } from './fields.ts';
+import type { SettingsGroup } from './settings-group.ts';
 import type { SecretRedactor } from './secret-redactor.ts';
 import { variableDelimiter, type ServerAddress } from './server-address.ts';
 
@@ -29,7 +29,7 @@ const serversMax = 32;
  * Parses the servers, in order of preference. A server without a login of its own inherits the one at the top level of
  * the file.
  */
-export function readServers(top: Fields, secrets: SecretRedactor): readonly [ServerEntry, ...ServerEntry[]] {
+export function readServers(top: SettingsGroup, secrets: SecretRedactor): readonly [ServerEntry, ...ServerEntry[]] {
   const {
     server = [],
     backupServer = [],

@@ -6,7 +6,7 @@ import type { BridgeMessage, BridgePlan, BridgeSettings, WantedRetained } from '
 import type { Resolved } from '../../../config/field.ts';
 import { findSpelling } from '../../../config/similar-names.ts';
 import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../connectors/options.ts';
-import { parseFields } from '../file/fields.ts';
+import { parseFields } from '../file/settings-group.ts';
 
 /** Flags of a forward or a subscription. If `retain` is undefined, a message keeps its own flag. */
 interface RouteFlags {

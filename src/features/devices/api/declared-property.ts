@@ -1,6 +1,6 @@
 /** Applies the model of a product to a single value that does not come in a report, such as a cell of a file. */
 import { keyToPath, pathToKeys } from '../../../base/value-paths.ts';
-import { findOwn } from '../models/document-field.ts';
+import { findOwn } from '../../../base/own-property.ts';
 import { ValueCheck } from '../models/value-check.ts';
 import type { Checked, ProductModel, ValueModel } from './product.ts';
 

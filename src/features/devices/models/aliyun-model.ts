@@ -1,16 +1,16 @@
 import { findNumber } from '../../../config/read-leaf.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import type { Sliced } from '../../../base/time/slices.ts';
+import type { DocumentCursor } from '../../../config/document-cursor.ts';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.ts';
-import type { DocumentField } from './document-field.ts';
 import { readEach, readListed, readRange } from './native-model.ts';
 
 /**
  * Converts a thing model (TSL) of Aliyun IoT, in its complete or its simplified form, to the model of a product: the
- * properties, events and commands of one kind of device. A `DocumentField` is a cursor into the parsed file. The
+ * properties, events and commands of one kind of device. A `DocumentCursor` is a cursor into the parsed file. The
  * readers are generators (`Sliced`) that yield regularly, so that a large file does not block the event loop.
  */
-export function* readAliyunModel(root: DocumentField): Sliced<ThingModel> {
+export function* readAliyunModel(root: DocumentCursor): Sliced<ThingModel> {
   return {
     properties: yield* readListed(root.at('properties').items(), 'identifier', readProperty),
     events: yield* readListed(yield* omitItems(root.at('events'), ['post']), 'identifier', readEvent),
@@ -18,15 +18,15 @@ export function* readAliyunModel(root: DocumentField): Sliced<ThingModel> {
   };
 }
 
-function* readProperty(field: DocumentField): Sliced<ValueModel> {
+function* readProperty(field: DocumentCursor): Sliced<ValueModel> {
   return { ...(yield* readMember(field)), write: !field.at('accessMode').is('r') };
 }
 
-function* readEvent(field: DocumentField): Sliced<EventModel> {
+function* readEvent(field: DocumentCursor): Sliced<EventModel> {
   return withoutUndefined({ title: field.at('name').given?.text(), data: yield* readObject(field.at('outputData')) });
 }
 
-function* readService(field: DocumentField): Sliced<CommandModel> {
+function* readService(field: DocumentCursor): Sliced<CommandModel> {
   return withoutUndefined({
     title: field.at('name').given?.text(),
     input: yield* readObject(field.at('inputData')),
@@ -38,22 +38,22 @@ function* readService(field: DocumentField): Sliced<CommandModel> {
  * Filters out the named items. Aliyun generates `post`, `get` and `set` from the properties, and they correspond to the
  * built-in report, `read` and `write`.
  */
-function* omitItems(list: DocumentField, names: readonly unknown[]): Sliced<readonly DocumentField[]> {
+function* omitItems(list: DocumentCursor, names: readonly unknown[]): Sliced<readonly DocumentCursor[]> {
   const remaining = yield* readEach(list.items(), (item) =>
     names.includes(item.at('identifier').name()) ? [] : [item],
   );
   return remaining.flat();
 }
 
-function* readObject(members: DocumentField): Sliced<ValueModel> {
+function* readObject(members: DocumentCursor): Sliced<ValueModel> {
   return { type: 'object', fields: yield* readListed(members.items(), 'identifier', readMember) };
 }
 
-function* readMember(field: DocumentField): Sliced<ValueModel> {
+function* readMember(field: DocumentCursor): Sliced<ValueModel> {
   return withoutUndefined({ ...(yield* readType(field.at('dataType'))), title: field.at('name').given?.text() });
 }
 
-function* readType(field: DocumentField): Sliced<ValueModel> {
+function* readType(field: DocumentCursor): Sliced<ValueModel> {
   const type = field
     .at('type')
     .oneOf(['int', 'long', 'float', 'double', 'text', 'date', 'bool', 'enum', 'struct', 'array']);
@@ -73,12 +73,12 @@ function* readType(field: DocumentField): Sliced<ValueModel> {
   } as const);
 }
 
-function* readArray(specs: DocumentField): Sliced<ValueModel> {
+function* readArray(specs: DocumentCursor): Sliced<ValueModel> {
   const items = specs.at('item').given && (yield* readType(specs.at('item')));
   return withoutUndefined({ type: 'list', lengthMax: specs.at('size').given?.number(), items } as const);
 }
 
-function readEnum(specs: DocumentField): ValueModel {
+function readEnum(specs: DocumentCursor): ValueModel {
   const values = specs.entries().map(([value]) => value);
   if (values.length === 0) return { type: 'integer' };
   const areNumbers = values.every((value) => findNumber(value) !== undefined);

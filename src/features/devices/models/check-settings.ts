@@ -2,8 +2,8 @@ import { dataDepthMax } from '../../../base/data.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { describeGiven } from '../../../base/option-checks.ts';
 import { parseExactJson } from '../../../base/parse-json.ts';
+import { findOwn } from '../../../base/own-property.ts';
 import type { ProductModel, ProductSchemas, ValueModel } from '../api/product.ts';
-import { findOwn } from './document-field.ts';
 import { listNames, ValueCheck } from './value-check.ts';
 
 type Settings = Readonly<Record<string, unknown>>;

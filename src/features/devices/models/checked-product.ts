@@ -1,10 +1,10 @@
 import { isRecord } from '../../../config/field-errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { describeGiven } from '../../../base/option-checks.ts';
+import { findOwn } from '../../../base/own-property.ts';
 import type { Counter, Metrics } from '../../../io/metrics/api.ts';
 import type { Checked, Product, ProductModel, ProductSchemas, Provisioning, ValueModel } from '../api/product.ts';
 import { findProvisioning } from '../provisioning/read-provisioning.ts';
-import { findOwn } from './document-field.ts';
 import { createTimeFinder } from './device-time.ts';
 import { listNames, ValueCheck } from './value-check.ts';
 import { deviceMetrics } from '../device-metrics.ts';

@@ -1,8 +1,8 @@
 import { isRecord } from '../../../config/field-errors.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import type { Sliced } from '../../../base/time/slices.ts';
+import type { DocumentCursor } from '../../../config/document-cursor.ts';
 import type { CommandModel, ThingModel, ValueModel } from '../api/product.ts';
-import type { DocumentField } from './document-field.ts';
 import { readEach, readListed } from './native-model.ts';
 
 /**
@@ -11,26 +11,26 @@ import { readEach, readListed } from './native-model.ts';
  * parsed file. Nothing is fetched. The readers are generators (`Sliced`) that yield regularly, so that a large file
  * does not block the event loop.
  */
-export function* readDtdlModel(first: DocumentField, others: readonly DocumentField[]): Sliced<ThingModel> {
+export function* readDtdlModel(first: DocumentCursor, others: readonly DocumentCursor[]): Sliced<ThingModel> {
   const reader = new DtdlReader();
   for (const field of [first, ...others]) yield* reader.index(field);
   return yield* reader.readInterface(first, 0);
 }
 
 class DtdlReader {
-  readonly #byId = new Map<unknown, DocumentField>();
+  readonly #byId = new Map<unknown, DocumentCursor>();
   /** Remaining work budget. References can expand a small file into a huge model. */
   #stepsLeft = 100_000;
 
   /** Indexes all elements that have an `@id`. */
-  *index(field: DocumentField): Sliced<void> {
+  *index(field: DocumentCursor): Sliced<void> {
     if (!isRecord(field.value)) return;
     if (field.at('@id').given !== undefined) this.#byId.set(field.at('@id').value, field);
     yield;
     for (const [, value] of field.entries()) for (const inner of value.items()) yield* this.index(inner);
   }
 
-  *readInterface(reference: DocumentField, depth: number): Sliced<Required<Omit<ThingModel, 'requests'>>> {
+  *readInterface(reference: DocumentCursor, depth: number): Sliced<Required<Omit<ThingModel, 'requests'>>> {
     yield;
     const field = this.#resolve(reference, depth);
     if (!hasType(field, 'Interface')) throw field.at('@type').expected('Interface');
@@ -59,18 +59,18 @@ class DtdlReader {
     return { properties: Object.fromEntries(properties), events: {}, commands: Object.fromEntries(commands) };
   }
 
-  *#readCommand(field: DocumentField, depth: number): Sliced<CommandModel> {
+  *#readCommand(field: DocumentCursor, depth: number): Sliced<CommandModel> {
     const input = field.at('request').given && (yield* this.#readMember(field.at('request'), depth));
     const output = field.at('response').given && (yield* this.#readMember(field.at('response'), depth));
     return withoutUndefined({ title: findTitle(field), input, output });
   }
 
-  *#readMember(field: DocumentField, depth: number): Sliced<ValueModel> {
+  *#readMember(field: DocumentCursor, depth: number): Sliced<ValueModel> {
     const schema = yield* this.#readSchema(field.at('schema'), depth + 1);
     return withoutUndefined({ ...schema, title: findTitle(field), unit: field.at('unit').given?.text() });
   }
 
-  *#readSchema(reference: DocumentField, depth: number): Sliced<ValueModel> {
+  *#readSchema(reference: DocumentCursor, depth: number): Sliced<ValueModel> {
     this.#stepsLeft -= 1;
     const type = primitives.get(reference.value);
     if (type !== undefined) return { type };
@@ -94,7 +94,7 @@ class DtdlReader {
   }
 
   /** Returns the element that a field contains inline, or refers to by its `@id`. */
-  #resolve(field: DocumentField, depth: number): DocumentField {
+  #resolve(field: DocumentCursor, depth: number): DocumentCursor {
     this.#stepsLeft -= 1;
     if (depth > 24 || this.#stepsLeft < 0) throw field.error('the model refers to itself, or is too large');
     const found = isRecord(field.value) ? field : this.#byId.get(field.value);
@@ -131,7 +131,7 @@ const primitives = new Map<unknown, ValueModel['type']>([
   ...geometrySchemas.map((name) => [name, 'object'] as const),
 ]);
 
-function hasType(field: DocumentField, type: string): boolean {
+function hasType(field: DocumentCursor, type: string): boolean {
   return field
     .at('@type')
     .items()
@@ -139,7 +139,7 @@ function hasType(field: DocumentField, type: string): boolean {
 }
 
 /** A display name is a string, or a map of strings by language. */
-function findTitle(field: DocumentField): string | undefined {
+function findTitle(field: DocumentCursor): string | undefined {
   const name = field.at('displayName');
   return (isRecord(name.value) ? (name.at('en').given ?? name.entries()[0]?.[1]) : name)?.given?.text();
 }

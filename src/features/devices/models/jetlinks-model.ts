@@ -1,15 +1,15 @@
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import type { Sliced } from '../../../base/time/slices.ts';
+import type { DocumentCursor } from '../../../config/document-cursor.ts';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.ts';
-import type { DocumentField } from './document-field.ts';
 import { readListed, readRange } from './native-model.ts';
 
 /**
  * Converts the thing model that the IoT platform JetLinks exports to the model of a product: the properties, events and
- * commands of one kind of device. A `DocumentField` is a cursor into the parsed file. The readers are generators
+ * commands of one kind of device. A `DocumentCursor` is a cursor into the parsed file. The readers are generators
  * (`Sliced`) that yield regularly, so that a large file does not block the event loop.
  */
-export function* readJetLinksModel(root: DocumentField): Sliced<ThingModel> {
+export function* readJetLinksModel(root: DocumentCursor): Sliced<ThingModel> {
   return {
     properties: yield* readListed(root.at('properties').items(), 'id', readProperty),
     events: yield* readListed(root.at('events').items(), 'id', readEvent),
@@ -17,22 +17,22 @@ export function* readJetLinksModel(root: DocumentField): Sliced<ThingModel> {
   };
 }
 
-function* readProperty(field: DocumentField): Sliced<ValueModel> {
+function* readProperty(field: DocumentCursor): Sliced<ValueModel> {
   return { ...(yield* readMember(field)), write: isWritable(field) };
 }
 
-function* readEvent(field: DocumentField): Sliced<EventModel> {
+function* readEvent(field: DocumentCursor): Sliced<EventModel> {
   return withoutUndefined({ title: field.at('name').given?.text(), data: yield* readType(field.at('valueType')) });
 }
 
 /** JetLinks 2 lists the kinds of access. JetLinks 1 has `readOnly`. */
-function isWritable(property: DocumentField): boolean {
+function isWritable(property: DocumentCursor): boolean {
   const expands = property.at('expands');
   const access = expands.at('type').given?.items();
   return access?.some((kind) => kind.is('write')) ?? expands.at('readOnly').given?.flag() !== true;
 }
 
-function* readFunction(field: DocumentField): Sliced<CommandModel> {
+function* readFunction(field: DocumentCursor): Sliced<CommandModel> {
   const title = field.at('name').given?.text();
   return withoutUndefined({
     title,
@@ -41,11 +41,11 @@ function* readFunction(field: DocumentField): Sliced<CommandModel> {
   });
 }
 
-function* readObject(members: DocumentField): Sliced<ValueModel> {
+function* readObject(members: DocumentCursor): Sliced<ValueModel> {
   return { type: 'object', fields: yield* readListed(members.items(), 'id', readMember) };
 }
 
-function* readMember(field: DocumentField): Sliced<ValueModel> {
+function* readMember(field: DocumentCursor): Sliced<ValueModel> {
   const required = field.at('expands').at('required').given?.flag();
   return withoutUndefined({
     ...(yield* readType(field.at('valueType'))),
@@ -54,7 +54,7 @@ function* readMember(field: DocumentField): Sliced<ValueModel> {
   });
 }
 
-const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
+const readers = new Map<unknown, (field: DocumentCursor) => ValueModel>([
   ['short', (field) => readNumber(field, 'integer')],
   ['int', (field) => readNumber(field, 'integer')],
   ['long', (field) => readNumber(field, 'integer')],
@@ -68,7 +68,7 @@ const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
 ]);
 
 /** Files, positions and plug-in types have several representations, so they become `any` and are not checked. */
-function* readType(field: DocumentField): Sliced<ValueModel> {
+function* readType(field: DocumentCursor): Sliced<ValueModel> {
   const rawType = field.at('type').value ?? field.value;
   const type = typeof rawType === 'string' ? rawType.trim().toLowerCase() : rawType;
   if (type === 'array') return { type: 'list', items: yield* readType(field.at('elementType')) };
@@ -76,15 +76,15 @@ function* readType(field: DocumentField): Sliced<ValueModel> {
   return field.at('properties').items().length > 0 ? yield* readObject(field.at('properties')) : { type };
 }
 
-function readNumber(field: DocumentField, type: 'number' | 'integer'): ValueModel {
+function readNumber(field: DocumentCursor, type: 'number' | 'integer'): ValueModel {
   return withoutUndefined({ type, unit: field.at('unit').given?.text(), ...readRange(field) });
 }
 
-function readText(field: DocumentField): ValueModel {
+function readText(field: DocumentCursor): ValueModel {
   return withoutUndefined({ type: 'text', lengthMax: field.at('expands').at('maxLength').given?.number() } as const);
 }
 
-function readEnum(field: DocumentField): ValueModel {
+function readEnum(field: DocumentCursor): ValueModel {
   if (field.at('multi').given?.flag() === true) return { type: 'any' };
   return toChoice(
     field
@@ -98,7 +98,7 @@ function readEnum(field: DocumentField): ValueModel {
  * A device may use its own two values, such as `on` and `off`. These become a choice, so that commands send them
  * unchanged.
  */
-function readBoolean(field: DocumentField): ValueModel {
+function readBoolean(field: DocumentCursor): ValueModel {
   const values = ['trueValue', 'falseValue']
     .flatMap((name) => field.at(name).given ?? [])
     .map(({ value }) => String(value));

@@ -2,19 +2,19 @@ import { isRecord } from '../../../config/field-errors.ts';
 import { findSpelling } from '../../../config/similar-names.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import type { Sliced } from '../../../base/time/slices.ts';
+import type { DocumentCursor } from '../../../config/document-cursor.ts';
 import type { CommandModel, EventModel, ProductModel, ThingModel, ValueModel } from '../api/product.ts';
 import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.ts';
-import type { DocumentField } from './document-field.ts';
 
 /**
  * Reads the model of a product (a kind of device) in the native YAML format of scalebus: its `properties`, `events`,
  * `commands` and `settings`, with their types and constraints. Like all model readers, it is a generator that yields
  * after each member, so that a large file does not block the event loop.
  *
- * A `DocumentField` is a cursor into the parsed file. Its method `fields` parses a map with a schema, and skips the
+ * A `DocumentCursor` is a cursor into the parsed file. Its method `fields` parses a map with a schema, and skips the
  * listed keys, which the caller then reads itself.
  */
-export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
+export function* readNativeModel(root: DocumentCursor): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({
     properties: yield* readMembers(root.atAnySpelling('properties'), readValue),
     events: yield* readMembers(root.atAnySpelling('events'), readEvent),
@@ -25,8 +25,8 @@ export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<
 }
 
 function* readMembers<T>(
-  field: DocumentField,
-  read: (item: DocumentField) => Sliced<T>,
+  field: DocumentCursor,
+  read: (item: DocumentCursor) => Sliced<T>,
 ): Sliced<Record<string, T> | undefined> {
   const entries = field.given?.entries();
   if (entries === undefined) return undefined;
@@ -41,7 +41,7 @@ function* readMembers<T>(
   return Object.fromEntries(members);
 }
 
-function* readEvent(field: DocumentField): Sliced<EventModel> {
+function* readEvent(field: DocumentCursor): Sliced<EventModel> {
   return withoutUndefined({
     ...field.fields(eventFields, ['data']),
     data: yield* readOptionalValue(field.atAnySpelling('data')),
@@ -49,7 +49,7 @@ function* readEvent(field: DocumentField): Sliced<EventModel> {
 }
 
 /** Reads a command or a request, which have the same fields. */
-function* readCommand(field: DocumentField): Sliced<CommandModel> {
+function* readCommand(field: DocumentCursor): Sliced<CommandModel> {
   const plainFields = field.fields(commandFields, ['input', 'output']);
   return withoutUndefined({
     ...plainFields,
@@ -72,12 +72,12 @@ export const constraintsByType: Readonly<Record<ValueModel['type'], readonly str
   any: [],
 };
 
-function* readOptionalValue(field: DocumentField): Sliced<ValueModel | undefined> {
+function* readOptionalValue(field: DocumentCursor): Sliced<ValueModel | undefined> {
   return field.given && (yield* readValue(field));
 }
 
 /** Reads a value model in one of three forms: a type name, a map with `type`, or the fields of an object. */
-function* readValue(field: DocumentField): Sliced<ValueModel> {
+function* readValue(field: DocumentCursor): Sliced<ValueModel> {
   if (!isRecord(field.value)) return { type: field.oneOf(valueTypes) };
   // The field names of an object are user-defined, so only the exact spelling `type` marks a type.
   if (typeof field.at('type').value !== 'string') return yield* readFields(field);
@@ -110,7 +110,7 @@ function* readValue(field: DocumentField): Sliced<ValueModel> {
   });
 }
 
-function* readFields(field: DocumentField): Sliced<ValueModel> {
+function* readFields(field: DocumentCursor): Sliced<ValueModel> {
   // `{ unit: V }` is a value whose `type` was forgotten, whereas `{ unit: text }` is an object with a field `unit`.
   const isTypeMissing = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
     const { value } = field.at(name);
@@ -120,7 +120,7 @@ function* readFields(field: DocumentField): Sliced<ValueModel> {
   return { type: 'object', fields: (yield* readMembers(field, readValue)) ?? {} };
 }
 
-export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'> {
+export function readRange(field: DocumentCursor): Pick<ValueModel, 'min' | 'max'> {
   const min = field.atAnySpelling('min').given?.number();
   const max = field.atAnySpelling('max').given?.number();
   if (min !== undefined && max !== undefined && max < min) throw field.atAnySpelling('max').expected(`at least ${min}`);
@@ -128,7 +128,7 @@ export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'>
 }
 
 /** Maps the items of a list, and yields after each. */
-export function* readEach<T>(items: readonly DocumentField[], read: (item: DocumentField) => T): Sliced<T[]> {
+export function* readEach<T>(items: readonly DocumentCursor[], read: (item: DocumentCursor) => T): Sliced<T[]> {
   const values: T[] = [];
   for (const item of items) {
     values.push(read(item));
@@ -139,9 +139,9 @@ export function* readEach<T>(items: readonly DocumentField[], read: (item: Docum
 
 /** Reads a list in another platform's model into a map. Each item has its name in the field `key`. */
 export function* readListed<T>(
-  items: readonly DocumentField[],
+  items: readonly DocumentCursor[],
   key: string,
-  read: (item: DocumentField) => Sliced<T>,
+  read: (item: DocumentCursor) => Sliced<T>,
 ): Sliced<Record<string, T>> {
   const found = new Map<string, T>();
   for (const item of items) {

@@ -2,11 +2,11 @@ import type { Variables } from '../../../config/field.ts';
 import { errorText } from '../../../base/errors.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import { joinSteps, type Sliced } from '../../../base/time/slices.ts';
+import { DocumentCursor } from '../../../config/document-cursor.ts';
 import type { ProductModel, ThingModel } from '../api/product.ts';
 import { productFields } from '../products/product-fields.ts';
 import { readProvisioning } from '../provisioning/read-provisioning.ts';
 import { readAliyunModel } from './aliyun-model.ts';
-import { DocumentField } from './document-field.ts';
 import { readDtdlModel } from './dtdl-model.ts';
 import { readJetLinksModel } from './jetlinks-model.ts';
 import { readNativeModel } from './native-model.ts';
@@ -27,7 +27,7 @@ export function* readProductInSlices(
   asWritten?: unknown,
   variables?: Variables,
 ): Sliced<ProductModel> {
-  const root = new DocumentField(document, [], asWritten);
+  const root = new DocumentCursor(document, [], asWritten);
   // A document with a `kind` is in the native format. Any other may be the model of another platform.
   const foreign = root.atAnySpelling('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
@@ -63,7 +63,7 @@ export function* readProductInSlices(
   return model;
 }
 
-function findName(root: DocumentField): string | undefined {
+function findName(root: DocumentCursor): string | undefined {
   const field = root.atAnySpelling('name').given ?? root.atAnySpelling('product').given;
   if (field?.text().includes('/') === true) throw field.expected('a name without /');
   return field?.name();
@@ -73,19 +73,19 @@ function merge<T extends object>(base: T | undefined, overrides: T | undefined):
   return base === undefined ? overrides : { ...base, ...overrides };
 }
 
-function* readModelField(field: DocumentField): Sliced<ThingModel> {
+function* readModelField(field: DocumentCursor): Sliced<ThingModel> {
   if (field.value === undefined) return {};
-  const parts: (readonly DocumentField[])[] = [];
+  const parts: (readonly DocumentCursor[])[] = [];
   for (const item of field.items()) parts.push(parseIfJsonString(item).items());
   const model = yield* findForeignModel(parts.flat());
   if (model === undefined) throw field.error('give a thing model of JetLinks or Aliyun, or DTDL 2');
   return model;
 }
 
-function parseIfJsonString(field: DocumentField): DocumentField {
+function parseIfJsonString(field: DocumentCursor): DocumentCursor {
   if (typeof field.value !== 'string') return field;
   try {
-    return new DocumentField(JSON.parse(field.value), ['model']);
+    return new DocumentCursor(JSON.parse(field.value), ['model']);
   } catch (error) {
     throw field.error(`give JSON, as in !file model.json: ${errorText(error)}`);
   }
@@ -95,7 +95,7 @@ function parseIfJsonString(field: DocumentField): DocumentField {
  * Recognizes a model by its shape: DTDL has `@type` or `@id`, Aliyun names members by `identifier`, and JetLinks by
  * `id`. Only DTDL may consist of several files. Returns `undefined` for anything else.
  */
-function* findForeignModel([first, ...others]: readonly DocumentField[]): Sliced<ThingModel | undefined> {
+function* findForeignModel([first, ...others]: readonly DocumentCursor[]): Sliced<ThingModel | undefined> {
   if (first === undefined) return undefined;
   if ((first.at('@type').given ?? first.at('@id').given) !== undefined) {
     return yield* joinSteps(readDtdlModel(first, others), membersPerSlice);

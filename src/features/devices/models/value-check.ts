@@ -3,9 +3,9 @@ import { findNumber } from '../../../config/read-leaf.ts';
 import { isDate } from '../../../base/data.ts';
 import { describeGiven } from '../../../base/option-checks.ts';
 import { findEpochMs } from '../../../base/time/epoch.ts';
+import { findOwn } from '../../../base/own-property.ts';
 import type { StandardSchema } from '../../../cluster/bus/schema.ts';
 import type { ValueModel } from '../api/product.ts';
-import { findOwn } from './document-field.ts';
 import { parseValue } from './parse-value.ts';
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -3,9 +3,9 @@ import { findCommonYamlMistake } from '../../../config/yaml-text.ts';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.ts';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.ts';
 import { finishNow, type Sliced } from '../../../base/time/slices.ts';
+import { findOwn } from '../../../base/own-property.ts';
 import type { ResourceFault, ResourceSource } from '../../../state/resources/api.ts';
 import { contentOf } from '../../../state/resources/api/open-document.ts';
-import { findOwn } from '../models/document-field.ts';
 
 /** Receives one warning for each suspicious string in a file. */
 export type Warn = (warning: string) => void;

@@ -2,9 +2,9 @@ import { type Environment, Optional } from '@marcbachmann/cel-js';
 import { isRecord } from '../../../config/field-errors.ts';
 import { isBytes, isDate, isPlainObject } from '../../../base/data.ts';
 import { ClusterError, errorText } from '../../../base/errors.ts';
+import type { DocumentCursor } from '../../../config/document-cursor.ts';
 import { firstLine } from '../../../expression/environment.ts';
 import { explainMistake, repairSpaces } from '../../../expression/expression-mistakes.ts';
-import type { DocumentField } from '../models/document-field.ts';
 import { parseExpression } from '../../../expression/parse-expression.ts';
 
 /** The variables that an expression can use. */
@@ -38,7 +38,7 @@ export class ProfileExpressions {
   readonly #names: readonly string[];
   readonly #warn: ProfileLanguage['warn'];
 
-  constructor({ environment, warn }: ProfileLanguage, names: readonly string[], owner: DocumentField) {
+  constructor({ environment, warn }: ProfileLanguage, names: readonly string[], owner: DocumentCursor) {
     this.#environment = environment.clone();
     this.#warn = warn;
     this.#names = names;
@@ -52,7 +52,7 @@ export class ProfileExpressions {
   }
 
   /** Compiles an optional field. Returns `undefined` if it is missing or empty. */
-  find(field: DocumentField): Expression | undefined {
+  find(field: DocumentCursor): Expression | undefined {
     return field.given && this.compile(field);
   }
 
@@ -60,7 +60,7 @@ export class ProfileExpressions {
    * Compiles a field. A string is an expression, and maps and lists contain expressions. A map omits each field that
    * evaluates to `null`.
    */
-  compile(field: DocumentField): Expression {
+  compile(field: DocumentCursor): Expression {
     const { value } = field;
     if (typeof value === 'string') return this.#compileText(value, field);
     if (Array.isArray(value)) {
@@ -75,7 +75,7 @@ export class ProfileExpressions {
     return (scope, missing) => runFields(fields, scope, missing);
   }
 
-  #compileText(source: string, field: DocumentField): Expression {
+  #compileText(source: string, field: DocumentCursor): Expression {
     const text = repairSpaces(source.replaceAll('\u00a0', ' ')).trim();
     // A plain variable needs no CEL evaluation. `payload` is excluded, because its bytes must be copied.
     if (text !== 'payload' && this.#names.includes(text)) return (scope) => scope[text];

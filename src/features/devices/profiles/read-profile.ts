@@ -4,7 +4,7 @@
  * in braces, as in `tele/{device}/STATE`, and `via` names the parent that carries a device's messages.
  */
 import { isRecord } from '../../../config/field-errors.ts';
-import { DocumentField } from '../models/document-field.ts';
+import { DocumentCursor } from '../../../config/document-cursor.ts';
 import { type Expression, ProfileExpressions, type ProfileLanguage } from './profile-expressions.ts';
 import { createEnvironment } from '../../../expression/environment.ts';
 import { profileCommandFields, profileFields, topicFields } from './profile-fields.ts';
@@ -64,7 +64,7 @@ const commandVariables = ['product', 'device', 'via', 'name', 'input', 'id'];
  * 7). Throws `invalid-options`.
  */
 export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLanguage['warn']): Profile {
-  const root = new DocumentField(document, [], typed);
+  const root = new DocumentCursor(document, [], typed);
   const {
     product,
     viaProduct,
@@ -102,7 +102,7 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
   };
 }
 
-function readTopic(field: DocumentField, language: ProfileLanguage, product: string | undefined): TopicEntry {
+function readTopic(field: DocumentCursor, language: ProfileLanguage, product: string | undefined): TopicEntry {
   // Called only to validate the entry against its schema.
   field.fields(topicFields);
   checkNoEmptyField(field);
@@ -147,7 +147,7 @@ function readTopic(field: DocumentField, language: ProfileLanguage, product: str
  * permissions are derived from that.
  */
 function readIds(
-  field: DocumentField,
+  field: DocumentCursor,
   { names }: TopicTemplate,
 ): Pick<TopicEntry, 'deviceId' | 'viaId' | 'hasSharedTopic'> {
   const [device, via] = ['device', 'via'].map((name) => {
@@ -180,7 +180,7 @@ function expressionToId(expression: unknown, names: readonly string[]): string {
   return parts.includes(undefined) ? '*' : parts.join('');
 }
 
-function checkNoEmptyField(field: DocumentField): void {
+function checkNoEmptyField(field: DocumentCursor): void {
   for (const [, inner] of field.entries()) {
     if (inner.given === undefined) throw inner.error(`give a value, or remove the field; an empty text is '""'`);
   }
@@ -207,7 +207,7 @@ const fieldDependencies = {
  * Rejects a field without the field that it depends on. It would have no effect, and the messages would be dropped
  * silently.
  */
-function checkDependencies(field: DocumentField): void {
+function checkDependencies(field: DocumentCursor): void {
   for (const [name, others] of Object.entries(fieldDependencies)) {
     if (
       field.atAnySpelling(name).given !== undefined &&
@@ -219,7 +219,7 @@ function checkDependencies(field: DocumentField): void {
 }
 
 function readCommand(
-  field: DocumentField,
+  field: DocumentCursor,
   language: ProfileLanguage,
   knownVariables: ReadonlySet<string>,
   replyModes: readonly ('id' | 'next')[],

@@ -1,7 +1,7 @@
 import { isMultiLevel, templateToFilter, templateToPattern } from '../../../cluster/access/topic-owners.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { describeGiven } from '../../../base/option-checks.ts';
-import type { DocumentField } from '../models/document-field.ts';
+import type { DocumentCursor } from '../../../config/document-cursor.ts';
 
 /** An MQTT topic with variables: `{device}` stands for one level, `{device...}` for one or more. */
 export class TopicTemplate {
@@ -11,7 +11,7 @@ export class TopicTemplate {
   readonly text: string;
   readonly #pattern: RegExp;
 
-  constructor(field: DocumentField) {
+  constructor(field: DocumentCursor) {
     this.text = typeof field.value === 'string' ? field.value : '';
     const levels = this.text.split('/');
     if (this.text === '' || !levels.every((level) => /^(?:[^{}+#]*|[+#]|\{[a-z]\w*(?:\.{3})?\})$/i.test(level))) {

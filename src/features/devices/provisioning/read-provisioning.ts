@@ -1,8 +1,8 @@
 import type { Variables } from '../../../config/field.ts';
 import { toOwnName } from '../../../base/tenant-names.ts';
 import { findIsoTimeMs } from '../../../base/time/epoch.ts';
+import type { DocumentCursor } from '../../../config/document-cursor.ts';
 import type { ProductModel, Provisioning } from '../api/product.ts';
-import type { DocumentField } from '../models/document-field.ts';
 import { provisioningFields } from './provisioning-fields.ts';
 
 /**
@@ -16,7 +16,7 @@ const byModel = new WeakMap<ProductModel, Provisioning>();
  * stores the result for `findProvisioning`. The secrets may refer to environment variables. Without `variables`, only
  * the names of those are checked. Throws `invalid-options`.
  */
-export function readProvisioning(field: DocumentField, model: ProductModel, variables: Variables | undefined): void {
+export function readProvisioning(field: DocumentCursor, model: ProductModel, variables: Variables | undefined): void {
   if (field.value === undefined) return;
   const { secret, devices, key, oldSecret, oldSecretUntil } = field.secrets(provisioningFields, {
     variables,

@@ -38,7 +38,10 @@ export interface TimeRange {
 }
 
 /** Resolves `from` and `to`. `to` defaults to now, and `from` to one hour before `to`. Throws `invalid-options`. */
-export function readRange({ from, to, zone }: { readonly from?: unknown; readonly to?: unknown; readonly zone: string }, nowMs: number): TimeRange {
+export function readRange(
+  { from, to, zone }: { readonly from?: unknown; readonly to?: unknown; readonly zone: string },
+  nowMs: number,
+): TimeRange {
   // `to` is exclusive, so one millisecond is added to include the present.
   const toMs = to === undefined ? nowMs + 1 : readTime('to', to, zone, nowMs);
   const fromMs = from === undefined ? Math.max(0, toMs - 3_600_000) : readTime('from', from, zone, nowMs);

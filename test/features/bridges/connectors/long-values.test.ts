@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { DocumentCursor } from '../../../../src/config/document-cursor.ts';
 import type { BridgeMessage, BridgePlan } from '../../../../src/features/bridges/api/bridge.ts';
 import { createInfluxFormat } from '../../../../src/features/bridges/connectors/http/influx-format.ts';
 import type { ColumnType, Database } from '../../../../src/features/bridges/connectors/sql/database.ts';
@@ -6,14 +7,14 @@ import { loadPostgresql } from '../../../../src/features/bridges/connectors/sql/
 import { readRowMappings } from '../../../../src/features/bridges/connectors/sql/row-mapping.ts';
 import { SqlTable } from '../../../../src/features/bridges/connectors/sql/sql-table.ts';
 import { createFileTools } from '../../../../src/features/bridges/file-tools.ts';
-import { Fields } from '../../../../src/features/bridges/file/fields.ts';
+import { SettingsGroup } from '../../../../src/features/bridges/file/settings-group.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const readings = Array.from({ length: 10_000 }, (_, at) => ({ at }));
 
-function toFields(given: Record<string, unknown>): Fields {
+function toFields(given: Record<string, unknown>): SettingsGroup {
   const tools = { ...createFileTools(new Simulator({ seed: 1 }), {}, true), options: { from: 'file' } } as const;
-  return new Fields([], given, given, tools);
+  return new SettingsGroup(new DocumentCursor(given, [], given), tools);
 }
 
 function toMessage(value: unknown): BridgeMessage {

@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
+import { DocumentCursor } from '../../../../src/config/document-cursor.ts';
 import { readRowMappings, type RowMapping } from '../../../../src/features/bridges/connectors/sql/row-mapping.ts';
 import { createFileTools } from '../../../../src/features/bridges/file-tools.ts';
-import { Fields } from '../../../../src/features/bridges/file/fields.ts';
+import { SettingsGroup } from '../../../../src/features/bridges/file/settings-group.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 function read(...forwards: Record<string, unknown>[]): RowMapping[] {
   const tools = { ...createFileTools(new Simulator({ seed: 1 }), {}, true), options: { from: 'file' } } as const;
-  return readRowMappings(forwards.map((one) => new Fields([], { table: 't', ...one }, { table: 't', ...one }, tools)));
+  return readRowMappings(
+    forwards.map(
+      (one) => new SettingsGroup(new DocumentCursor({ table: 't', ...one }, [], { table: 't', ...one }), tools),
+    ),
+  );
 }
 
 describe('the rows of a forward', () => {

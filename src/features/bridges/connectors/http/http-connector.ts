@@ -19,7 +19,7 @@ import { clickHouseToken } from './clickhouse-token.ts';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.ts';
 import { connectionResetToRefusal, toError, toRefusal } from './http-refusals.ts';
 import { createInfluxFormat } from './influx-format.ts';
-import { parseFields } from '../../file/fields.ts';
+import { parseFields } from '../../file/settings-group.ts';
 import { httpFields } from '../options.ts';
 
 type Secret = (() => Promise<string>) | undefined;

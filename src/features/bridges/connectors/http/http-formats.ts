@@ -5,7 +5,7 @@ import { requireString, forwardOf } from '../clients.ts';
 import type { Refusal } from '../outcome.ts';
 import { fieldsOf, timeToIsoString } from '../values.ts';
 import { readBulkItem } from './http-refusals.ts';
-import { parseFields } from '../../file/fields.ts';
+import { parseFields } from '../../file/settings-group.ts';
 import { elasticsearchFields, ndjsonFields } from '../options.ts';
 
 /**

@@ -7,7 +7,7 @@ import { requireString, forwardOf } from '../clients.ts';
 import { fieldsOf, valueToString } from '../values.ts';
 import { readTime } from '../read-time.ts';
 import { type HttpFormat, joinLines } from './http-formats.ts';
-import { parseFields } from '../../file/fields.ts';
+import { parseFields } from '../../file/settings-group.ts';
 import { influxFields } from '../options.ts';
 
 const nanosecondsPerUnit = new Map([

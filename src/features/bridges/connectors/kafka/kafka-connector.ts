@@ -6,7 +6,7 @@ import { firstHost, requireString } from '../clients.ts';
 import { toClusterError, isKafkaTopic } from './kafka-client.ts';
 import { KafkaReader, type ReaderSettings } from './kafka-reader.ts';
 import { KafkaWriter, type WriterSettings } from './kafka-writer.ts';
-import { parseFields } from '../../file/fields.ts';
+import { parseFields } from '../../file/settings-group.ts';
 import { kafkaFields, kafkaForwardFields } from '../options.ts';
 import type { Resolved } from '../../../../config/field.ts';
 

@@ -4,7 +4,7 @@ import type { BridgeEnd } from '../../api/bridge.ts';
 import { requireOneHost, requireString, forwardOf } from '../clients.ts';
 import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.ts';
 import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.ts';
-import { parseFields } from '../../file/fields.ts';
+import { parseFields } from '../../file/settings-group.ts';
 import { rocketmqFields, rocketmqForwardFields } from '../options.ts';
 
 const ok = 20_000;

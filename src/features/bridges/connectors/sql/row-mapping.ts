@@ -1,7 +1,7 @@
 import type { BridgeMessage, BridgeSettings } from '../../api/bridge.ts';
 import { requireString } from '../clients.ts';
 import { fieldsOf } from '../values.ts';
-import { parseFields } from '../../file/fields.ts';
+import { parseFields } from '../../file/settings-group.ts';
 import { rowFields } from '../options.ts';
 import { findTablePlan, type TablePlan } from './table-plan.ts';
 import type { Resolved } from '../../../../config/field.ts';

@@ -5,7 +5,7 @@
  * states and encodes commands.
  */
 import { isRecord } from '../../../../config/field-errors.ts';
-import { findOwn } from '../../models/document-field.ts';
+import { findOwn } from '../../../../base/own-property.ts';
 import { isName } from '../payloads.ts';
 import { type Config, EntityValues } from './entity-values.ts';
 import { toText } from './jinja/values.ts';

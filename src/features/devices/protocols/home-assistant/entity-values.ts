@@ -1,7 +1,7 @@
 import { isRecord } from '../../../../config/field-errors.ts';
 import { findNumber } from '../../../../config/read-leaf.ts';
 import { ClusterError, withoutCode } from '../../../../base/errors.ts';
-import { findOwn } from '../../models/document-field.ts';
+import { findOwn } from '../../../../base/own-property.ts';
 import { findJson } from '../payloads.ts';
 import { toText } from './jinja/values.ts';
 import { compileTemplate, type ValueTemplate } from './value-template.ts';

@@ -7,7 +7,7 @@ import type {
   BridgeSettings,
 } from '../../../api/bridge.ts';
 import type { EventFunction } from '../../../file/field-kinds.ts';
-import { parseFields } from '../../../file/fields.ts';
+import { parseFields } from '../../../file/settings-group.ts';
 import { requireString } from '../../clients.ts';
 import { rocketmqClassicFields, rocketmqClassicForwardFields, rocketmqSubscriptionFields } from '../../options.ts';
 import { ClassicWriter } from './classic-writer.ts';

@@ -7,7 +7,7 @@
  * `run.chargeFor(value)` uses up steps according to the size of a value, and returns the value.
  */
 import { describeGiven } from '../../../../../base/option-checks.ts';
-import { findOwn } from '../../../models/document-field.ts';
+import { findOwn } from '../../../../../base/own-property.ts';
 import { formatWithPercent } from './formats.ts';
 import { type Call, type Callable, filters, functions, methods, tests } from './functions.ts';
 import type { Tokens } from './tokens.ts';

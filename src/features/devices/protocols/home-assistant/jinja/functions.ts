@@ -10,7 +10,7 @@ import { findNumber } from '../../../../../config/read-leaf.ts';
 import { isLongInteger } from '../../../../../base/parse-json.ts';
 import { findIsoTimeMs } from '../../../../../base/time/epoch.ts';
 import { hasFields } from '../../../../../base/value-paths.ts';
-import { findOwn } from '../../../models/document-field.ts';
+import { findOwn } from '../../../../../base/own-property.ts';
 import { findJson } from '../../payloads.ts';
 import { formatTime, formatWithBraces, formatWithPercent, timeToValue } from './formats.ts';
 import { matchesOf } from './patterns.ts';
