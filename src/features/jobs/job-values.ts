@@ -118,7 +118,7 @@ function isExactInJson(data: unknown): boolean {
   if (data === null || typeof data === 'string' || typeof data === 'boolean') return true;
   if (typeof data === 'number') return Number.isFinite(data) && !Object.is(data, -0);
   // Unlike `every` of the array itself, its iterator visits holes.
-  if (Array.isArray(data)) return data.values().every(isExactInJson);
+  if (Array.isArray(data)) return [...data].every(isExactInJson);
   return typeof data === 'object' && isPlainObject(data) && Object.values(data).every(isExactInJson);
 }
 
