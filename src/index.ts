@@ -239,6 +239,14 @@ export type {
   MessageOutcome,
   RequestRoute,
 } from './features/devices/api/device.ts';
+export type {
+  DeviceContext,
+  DeviceHandlers,
+  DeviceResponder,
+  DeviceSession,
+  DeviceSessionEnd,
+  DeviceSessionOptions,
+} from './features/devices/api/device-session.ts';
 export { createGateway, type NodeGateway, type NodeGatewayOptions } from './features/devices/api/gateway.ts';
 export type {
   DeviceEvent,

@@ -5,7 +5,7 @@ import { checkEncrypted } from '../../src/cli/login/console-client.ts';
 import { resolveNodeConfig } from '../../src/cli/node-config.ts';
 import { packageVersion } from '../../src/base/version.ts';
 import { findColumns } from '../../src/features/devices/commands/device-columns.ts';
-import { requestNames } from '../../src/features/devices/gateway/json-requests.ts';
+import { builtInRequests } from '../../src/features/devices/session/named-requests.ts';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.ts';
 import { createNode } from '../../src/node/create-node.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
@@ -32,7 +32,7 @@ describe('a pre-provisioned device token', () => {
 
 describe('a device with the JSON topics', () => {
   it('has no request for the values that it has reported', () => {
-    assert.deepEqual([...requestNames].toSorted(), ['file', 'firmware', 'provision', 'wanted']);
+    assert.deepEqual([...builtInRequests].toSorted(), ['file', 'firmware', 'provision', 'wanted']);
   });
 });
 

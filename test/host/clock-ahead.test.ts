@@ -149,7 +149,7 @@ const kinds: Record<string, () => Promise<Planned>> = {
     };
     const directory = await cluster.settle(loadDevices(node));
     const isDue = async (id: string): Promise<boolean> =>
-      (await cluster.settle(directory.login({ device: { product: 'p', id }, secret: 'old' }))) !== 'admitted';
+      (await cluster.settle(directory.login({ device: { product: 'p', id }, secret: 'old' }))).verdict !== 'admitted';
     return { cluster, plan: (label) => cluster.settle(plan(label)), isDue };
   },
 

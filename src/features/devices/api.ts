@@ -9,6 +9,7 @@
 import type { ReportOrder } from './api/machine/report-order.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.ts';
+import type { DeviceSessions } from './api/device-session.ts';
 import type { SecretRotations } from './api/rotations.ts';
 import type {
   DeviceCommandOptions,
@@ -45,7 +46,7 @@ export type {
  * The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives
  * `invalid-value`.
  */
-export interface Devices extends SecretRotations {
+export interface Devices extends SecretRotations, DeviceSessions {
   /** The devices of one product, with the types of its contract. */
   of<Members extends ProductMembers>(product: ProductContract<Members>): ProductDevices<Members>;
   /** State and directory entry. A device that nobody has seen is `unknown`. */

@@ -1,4 +1,6 @@
+import { must } from '../../base/assert.ts';
 import { closeOnUnsubscribe } from '../../base/closable-items.ts';
+import { loadOnce } from '../../base/load-once.ts';
 import { createLazyMethods } from '../../host/lazy-methods.ts';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.ts';
 import { tenantParts, tenantQuotas } from '../../host/tenant-part.ts';
@@ -8,12 +10,20 @@ import { resources } from '../../state/resources/feature.ts';
 import { streams } from '../../state/streams/feature.ts';
 import { sinks } from '../../state/sinks/feature.ts';
 import type { Devices, DirectoryMethods } from './api.ts';
-import { devicesOf, devicesRef, loadDevices, secretPutsOf, desiredStateExtension } from './api/directory.ts';
+import {
+  connectExtension,
+  devicesOf,
+  devicesRef,
+  loadDevices,
+  secretPutsOf,
+  desiredStateExtension,
+} from './api/directory.ts';
 import { deviceServices } from './api/device-services.ts';
 import { toName } from './directory/device-name.ts';
 import { reencryptIdleRecords, storeRecordsOfOthers } from './directory/idle-records.ts';
 import { createProductDevices } from './products/product-devices.ts';
 import { removeDevice } from './remove-device.ts';
+import { respondToDevices } from './session/respond-to-devices.ts';
 
 /** The devices of the cluster: their directory, products, protocols and listeners. */
 export const devices = defineFeature({
@@ -28,6 +38,7 @@ export const devices = defineFeature({
     extend(tenantParts, () => import('./tenant-part.ts')),
     extend(tenantQuotas, () => import('./tenant-quota.ts')),
     extend(desiredStateExtension, () => import('./desired/node-desired-state.ts')),
+    extend(connectExtension, () => import('./session/connect-device.ts')),
     extend(deviceServices, () => import('./desired/desired-requests.ts')),
   ],
   api: (host) => createApi(host),
@@ -40,6 +51,9 @@ export const devices = defineFeature({
 /** Creates `node.devices`. Its methods load and start the directory on first use. */
 function createApi(host: FeatureHost): Devices {
   const load = (): Promise<DirectoryMethods> => loadDevices(host);
+  const loadConnect = loadOnce(async () =>
+    must((await host.loadExtensions(connectExtension))[0], 'the code of sessions'),
+  );
   return {
     of: (product) => createProductDevices(host, product),
     ...createLazyMethods(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'cancel', 'read']),
@@ -53,6 +67,8 @@ function createApi(host: FeatureHost): Devices {
       return entry?.secrets === undefined ? put() : whileCounted(secretPutsOf(host), toName(device), put);
     },
     remove: (device, options) => removeDevice(host, device, options),
+    connect: async (product, id, options) => (await loadConnect())(product, id, options),
+    respond: (product, handlers, options) => respondToDevices(host.bus, product, handlers, options),
     authenticate: async (attempt) => (await load()).authenticate(attempt),
     watch: (options) => iterateLazily(async () => (await load()).watch(options)),
     export: (filter) => iterateLazily(async () => (await load()).export(filter)),

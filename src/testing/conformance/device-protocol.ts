@@ -30,30 +30,30 @@ export function checkDeviceProtocol(runner: TestRunner, name: string, make: () =
   describeCases(runner, `${name} as a device protocol`, cases, (check) => check(make()));
 }
 
-const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> = {
-  'reads what devices say': ({ protocol, client, readable }) => {
-    for (const [message, expected] of readable) assert.deepEqual(protocol.decode(message, client), expected);
+const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void | Promise<void>>> = {
+  'reads what devices say': async ({ protocol, client, readable }) => {
+    for (const [message, expected] of readable) assert.deepEqual(await protocol.decode(message, client), expected);
   },
 
-  'gives a fault with its reason for what means nothing': ({ protocol, client, unreadable }) => {
+  'gives a fault with its reason for what means nothing': async ({ protocol, client, unreadable }) => {
     for (const message of unreadable) {
-      const decoded = protocol.decode(message, client);
+      const decoded = await protocol.decode(message, client);
       assert.ok('fault' in decoded && decoded.why !== '', `${message.topic} was read`);
     }
   },
 
-  'keeps no state: the same message means the same again': ({ protocol, client, readable }) => {
+  'keeps no state: the same message means the same again': async ({ protocol, client, readable }) => {
     for (const [message] of readable) {
-      assert.deepEqual(protocol.decode(message, client), protocol.decode(message, client));
+      assert.deepEqual(await protocol.decode(message, client), await protocol.decode(message, client));
     }
   },
 
-  'keeps nothing of the bytes that it was lent': ({ protocol, client, readable }) => {
+  'keeps nothing of the bytes that it was lent': async ({ protocol, client, readable }) => {
     for (const [message, expected] of readable) {
       const payload = Uint8Array.from(message.payload);
       const decoded = protocol.decode({ ...message, payload }, client);
       payload.fill(0x20);
-      assert.deepEqual(decoded, expected);
+      assert.deepEqual(await decoded, expected);
     }
   },
 
@@ -63,7 +63,7 @@ const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> 
     }
   },
 
-  'encodes a command so that the device that asked for it gets it and its reply comes back': (fixture) => {
+  'encodes a command so that the device that asked for it gets it and its reply comes back': async (fixture) => {
     const { protocol, client, filters } = fixture;
     for (const [filter, device] of filters) {
       // Skip the filters that are not for commands, and those without the single-level wildcard `+`.
@@ -71,12 +71,12 @@ const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> 
       const command: DeviceCommand = { id: 'k-1', name: 'fan', input: { on: true } };
       const sent = protocol.encode(device, command);
       assert.ok(!('fault' in sent));
-      const decoded = protocol.decode(fixture.reply(device, sent, { speed: 2 }), client);
+      const decoded = await protocol.decode(fixture.reply(device, sent, { speed: 2 }), client);
       assert.deepEqual(decoded, { kind: 'reply', device, commandId: 'k-1', success: true, output: { speed: 2 } });
     }
   },
 
-  'throws nothing and names no empty device, whatever it is given': ({ protocol, client, readable }) => {
+  'throws nothing and names no empty device, whatever it is given': async ({ protocol, client, readable }) => {
     const random = new SeededRandom(5);
     for (let round = 0; round < 5000; round += 1) {
       const [sample] = readable[random.below(readable.length)] ?? [];
@@ -85,7 +85,10 @@ const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> 
       if (payload.length > 0) payload[random.below(payload.length)] = random.below(256);
       const at = random.below(sample.topic.length + 1);
       const topic = sample.topic.slice(0, at) + String.fromCharCode(random.below(0x250)) + sample.topic.slice(at + 1);
-      const decoded = protocol.decode({ ...sample, topic: round % 2 === 0 ? topic : sample.topic, payload }, client);
+      const decoded = await protocol.decode(
+        { ...sample, topic: round % 2 === 0 ? topic : sample.topic, payload },
+        client,
+      );
       if ('fault' in decoded) continue;
       for (const item of [decoded].flat()) {
         assert.ok(!('device' in item) || (item.device.id !== '' && item.device.product !== ''));

@@ -5,7 +5,8 @@ import { LiveAccess } from '../../../src/cluster/access/live-access.ts';
 import type { Payer } from '../../../src/cluster/access/machine/quotas.ts';
 import { Usage } from '../../../src/cluster/access/usage.ts';
 import { LinkAccounts } from '../../../src/cluster/rpc/serving/link-accounts.ts';
-import type { DeviceClient, Sessions } from '../../../src/features/devices/api/device.ts';
+import type { DeviceClient } from '../../../src/features/devices/api/device.ts';
+import type { Sessions } from '../../../src/features/devices/session/session-client.ts';
 import { ClientCharges } from '../../../src/features/devices/session/client-charges.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 

@@ -270,8 +270,8 @@ describe('a tenant', () => {
     assert.deepEqual([await put('a'), await put('e', 'admin@acme'), await put('e')], [200, 200, 429]);
     assert.deepEqual([(await tryPut('a')).status, (await tryPut('e')).status], [200, 429]);
     const directory = await plant.settle(loadDevices(node));
-    const logIn = (): Promise<string> =>
-      plant.settle(directory.login({ device: { product: 'tenant--small.open', id: 'x' } }));
+    const logIn = async (): Promise<string> =>
+      (await plant.settle(directory.login({ device: { product: 'tenant--small.open', id: 'x' } }))).verdict;
     assert.equal(await logIn(), 'not-authorized');
     await plant.settle(node.devices.remove('tenant--small.p/a'));
     assert.equal(await logIn(), 'admitted');

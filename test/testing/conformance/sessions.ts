@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.ts';
-import type { DeviceClient, DeviceRef, Sessions } from '../../../src/features/devices/api/device.ts';
+import type { DeviceClient, DeviceRef } from '../../../src/features/devices/api/device.ts';
+import type { Sessions } from '../../../src/features/devices/session/session-client.ts';
 import { describeCases, type TestRunner } from '../../../src/testing/conformance/suite.ts';
 
 /**

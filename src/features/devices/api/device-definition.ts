@@ -22,11 +22,16 @@ export interface ProtocolDefinition<State = Record<string, unknown>> {
   readonly filters?: readonly string[];
   /** Which device each of these topics belongs to, for the permissions at a broker. */
   readonly topics?: readonly TopicOwner[];
-  /** Decodes one frame. `frame` is a copy that the function may keep. */
-  decode(frame: Uint8Array, context: DecodeContext<State>): FrameMessage | readonly FrameMessage[] | undefined;
+  /**
+   * Decodes one frame. `frame` is a copy that the function may keep. If it is async, the connection's next frame waits for
+   * it, for up to 10 s. So return a `request` for whatever may need a reply of the same device.
+   */
+  decode(frame: Uint8Array, context: DecodeContext<State>): DecodedFrame | Promise<DecodedFrame>;
   /** Encodes a command. Without it, the devices have no commands. */
   encode?(command: FrameCommand<State>): Uint8Array | string | CommandFrame;
 }
+
+type DecodedFrame = FrameMessage | readonly FrameMessage[] | undefined;
 
 /** The context of a frame that is passed to `decode`. */
 export interface DecodeContext<State> {
@@ -67,12 +72,25 @@ export interface FrameMessage {
     readonly error?: unknown;
     readonly more?: boolean;
   };
+  /** A request to a service, which is made when the message was accepted. Later frames do not wait for the response. */
+  readonly request?: FrameRequest;
   /** Sent to the device when the message was accepted. */
   readonly send?: Uint8Array | string;
   /** The objects in `properties` have only the fields that have changed. The latest values keep the others. */
   readonly partial?: boolean;
   readonly timeMs?: number;
   readonly onlineForMs?: number;
+}
+
+/** A request of a device, which a handler of `node.devices.respond` answers. */
+export interface FrameRequest {
+  readonly name: string;
+  readonly input?: unknown;
+  /** Encodes the result of the handler, or the `error` if there is one. Without a frame, the device gets no response. */
+  readonly respond: (result: {
+    readonly output: unknown;
+    readonly error: { readonly code: string; readonly message: string } | undefined;
+  }) => Uint8Array | string | undefined;
 }
 
 /** A command, as `encode` gets it. */

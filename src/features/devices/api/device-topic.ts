@@ -16,6 +16,7 @@ interface DeviceName {
  *     /device/{product}/{device}/message/property/report
  *     /device/{product}/{device}/message/event/{event}
  *     /device/{product}/{device}/command/{name}           handled by the gateway that holds the device
+ *     /device/{product}/{device}/request/{name}           handled by a service
  *
  * The device of a tenant has these topics below `/$tenant/{tenant}`, with the tenant's own name of its product.
  */
@@ -47,6 +48,11 @@ export function offlineTopic(device: DeviceName): string {
 /** The topic for sending a command: `bus.request(commandTopic(device, 'fan'), input)`. */
 export function commandTopic(device: DeviceName, name: string): string {
   return `${deviceTopic(device)}/command/${topicSegment(name)}`;
+}
+
+/** The topic on which a device's request with this name reaches its responder. */
+export function requestTopic(device: DeviceName, name: string): string {
+  return `${deviceTopic(device)}/request/${topicSegment(name)}`;
 }
 
 /** The pattern of the requests that every node with a gateway handles. */

@@ -10,7 +10,6 @@
  */
 import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
 import type { Address } from '../../../base/address.ts';
-import type { Unlisten } from '../../../base/listeners.ts';
 import type { PeerCertificate } from '../../../io/transport/connections.ts';
 import type { LoginPass } from './login-pass.ts';
 import type { DeviceServiceResponse, DeviceServiceRequest } from './service-requests.ts';
@@ -454,6 +453,8 @@ export interface DeviceLogin {
   readonly device: DeviceRef;
   /** The secret, if the client sends it as it is. */
   readonly secret?: string | undefined;
+  /** @internal The stored secret that `secret` must equal. @defaultValue 'password' */
+  readonly secretName?: 'password' | 'accessToken';
   /**
    * For a client that sends a signature: checks it with the stored secrets of the device, by name. It MUST NOT throw.
    */
@@ -493,7 +494,7 @@ export interface DirectoryQuestion {
   readonly children?: readonly string[];
   /** The parent that makes the query. It gets no data unless the device's entry names it. */
   readonly via?: DeviceRef | undefined;
-  /** A request that another feature serves, such as for desired values or firmware. */
+  /** A request that a service of the program answers, or one for desired values or firmware. */
   readonly asks?: DeviceServiceRequest;
 }
 
@@ -632,8 +633,12 @@ export interface DeviceProtocol {
   readonly isJson?: boolean | undefined;
   /** The status message of the host, for devices that send only while their host is online. */
   readonly hostState?: HostState | undefined;
-  /** Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. */
-  decode(message: TransportMessage, client: DeviceClient): Decoded;
+  /**
+   * Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. The
+   * client's next message waits for a promise, for up to 10 s, and the payload is valid only until the first `await`. If
+   * the promise rejects with a transient error, such as `unavailable`, the device must send the message again.
+   */
+  decode(message: TransportMessage, client: DeviceClient): Decoded | Promise<Decoded>;
   /** The device whose commands match this topic filter, or `undefined` if the filter is for something else. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined;
   /**
@@ -675,44 +680,3 @@ export interface HostState {
   write(isOnline: boolean, sinceMs: number): Uint8Array;
   saysOffline(payload: Uint8Array): boolean;
 }
-
-/** A device that is connected to this node, with the client that carries it. */
-export interface DeviceSession {
-  readonly device: DeviceRef;
-  readonly client: DeviceClient;
-  /** Grows with each session of the table, so that the late end of an old session never closes a newer one. */
-  readonly epoch: number;
-}
-
-/** The devices that are connected to this node. A device has one session; a client can carry many devices. */
-export interface Sessions {
-  readonly size: number;
-  /**
-   * Opens a session and replaces the device's earlier one. If the same client already has the session, returns that
-   * one. Returns `undefined` and changes nothing if the table is full.
-   */
-  open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined;
-  /** Whether `open` has capacity for a device that has no session. */
-  hasRoom?(client: DeviceClient): boolean;
-  find(device: DeviceRef): DeviceSession | undefined;
-  /** Ends a session. Returns false if it has already ended or a newer one has replaced it. */
-  close(session: DeviceSession): boolean;
-  /** The sessions that a client carries. */
-  of(client: DeviceClient): readonly DeviceSession[];
-  all(): readonly DeviceSession[];
-  /** Calls `listener` for each later change, in order, before `open` or `close` returns. */
-  listen(listener: (event: SessionEvent) => void): Unlisten;
-}
-
-/**
- * For one device, `opened` and `closed` alternate. When another client takes the device over, there is one `replaced`
- * instead.
- */
-export type SessionEvent =
-  | { readonly kind: 'opened'; readonly session: DeviceSession }
-  | { readonly kind: 'closed'; readonly session: DeviceSession }
-  | {
-      readonly kind: 'replaced';
-      readonly session: DeviceSession;
-      readonly previous: DeviceSession;
-    };

@@ -26,6 +26,9 @@ export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory
 /** Extension point that starts desired state, so that a cluster without desired values never loads that code. */
 export const desiredStateExtension: ExtensionPoint<DesiredStateCode> = { name: 'wanted state' };
 
+/** Extension point with `devices.connect`, so that only a node that calls it loads the session layer. */
+export const connectExtension: ExtensionPoint<Devices['connect']> = { name: 'device sessions' };
+
 /** The API that programs get as `node.devices`. */
 export function devicesOf(node: HostNode): Devices {
   return hostOf(node).api(devicesRef);

@@ -1,3 +1,5 @@
+import type { CounterReading } from '../../../io/metrics/counter-metrics.ts';
+import type { GatewayCounters } from '../session/gateway-counters.ts';
 import { declareCounter, declareGauge, declareHistogram } from '../../../io/metrics/declared-metric.ts';
 
 /** Histogram buckets in seconds. They range from an immediate acknowledgement to one that waits for a failover. */
@@ -28,6 +30,17 @@ export const gatewayMetrics = {
     'Commands that wait for a reply',
   ),
 };
+
+export function toGatewayReadings(
+  { devices, commandsPending, ...events }: Readonly<GatewayCounters>,
+  labels: { readonly transport: string; readonly address: string },
+): readonly CounterReading[] {
+  return [
+    gatewayMetrics.events.reading(events, labels),
+    gatewayMetrics.devices.reading(devices, labels),
+    gatewayMetrics.commandsPending.reading(commandsPending, labels),
+  ];
+}
 
 /** The metrics of the listeners of gateways and of the broker. */
 export const networkMetrics = {

@@ -1,36 +1,27 @@
 /**
  * Creates gateways on a node. A gateway joins a network component, which accepts the connections of one transport, with
  * a device protocol, which decodes their messages. It publishes those messages on the bus and delivers commands. This
- * file supplies it with the node's device directory, login check, metrics and lifecycle.
+ * file supplies it with the parts of its node, and with metrics and a lifecycle.
  */
 import { type Address, addressToText } from '../../../base/address.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
-import { forkNext } from '../../../base/random.ts';
 import type { DeviceGateway } from '../gateway/device-gateway.ts';
-import type { CheckLogin } from '../gateway/inbox-deps.ts';
 import { createGatewayCounters, type GatewayStats } from '../session/gateway-counters.ts';
-import type { NetworkComponent, Sessions } from './device.ts';
+import type { NetworkComponent } from './device.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.ts';
-import { deviceRevocationsOf, loadDevices } from './directory.ts';
-import { historyNotesOf } from './history-notes.ts';
-import { productsOf } from './node-products.ts';
 import { offerTimedProducts } from './timed-products.ts';
 import { checkRunning } from '../../../host/running-node.ts';
-import { hostOf, toBuiltInNode } from '../../../host/host-of.ts';
+import { toBuiltInNode } from '../../../host/host-of.ts';
 import { requestDrainsOf } from '../../../host/node-modules.ts';
 import type { HostParts } from '../../../host/host-parts.ts';
-import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import type { Given } from '../../../config/field.ts';
 import { code, fields, having } from '../../../config/kinds.ts';
 import { read } from '../../../config/read.ts';
 import { gatewayFields } from './gateway-options.ts';
-import { guessesOf } from '../../../host/node-guesses.ts';
-import { textToBytes } from '../../../base/text.ts';
 import type { Payer } from '../../../cluster/access/machine/quotas.ts';
-import { usageOf } from '../../../host/node-usage.ts';
-import { gatewayMetrics, networkMetrics } from './gateway-metrics.ts';
+import { gatewayMetrics, networkMetrics, toGatewayReadings } from './gateway-metrics.ts';
 
 /** Creates a network component from the parts of a node. Called once, when the gateway starts. */
 export type CreateComponent = (parts: HostParts) => NetworkComponent | Promise<NetworkComponent>;
@@ -177,59 +168,17 @@ export async function openGateway(
   options: NodeGatewayOptions,
   payerOf?: (user: string) => Payer,
 ): Promise<OpenGateway> {
-  const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }, { requestHandlersOf }] = await Promise.all([
+  const [{ DeviceGateway: Gateway }, { JsonProtocol }, { loadSessionDeps }] = await Promise.all([
     import('../gateway/device-gateway.ts'),
     import('../gateway/json-protocol.ts'),
-    import('../session/session-table.ts'),
-    import('../session/request-handlers.ts'),
+    import('../session/load-session-deps.ts'),
   ]);
   const { component: componentOrFactory, protocol = new JsonProtocol(), ...gatewayOptions } = options;
-  const { parts, bus } = node;
-  const devices = await loadDevices(node);
-  await nodeSinksOf(node).prepareForClients();
-  const login: CheckLogin = async (deviceLogin, { remote }) => {
-    const { device, secret, verify } = deviceLogin;
-    const account = `${device.product}/${device.id}`;
-    const bytes = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
-    // A login with a secret or a signature goes through the node's protection against password guessing.
-    // `isSecretCorrect` tells it whether the secret was correct (`undefined` if unknown), and `held` gives the verdict
-    // for an attempt that it throttles.
-    const verdict = await ((secret ?? verify) === undefined
-      ? devices.login(deviceLogin)
-      : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(deviceLogin), {
-          isSecretCorrect: (result) => (result === 'unavailable' ? undefined : result === 'admitted'),
-          held: () => 'unavailable' as const,
-        }));
-    // `undefined` means that the device is admitted.
-    return verdict === 'admitted' ? undefined : verdict;
-  };
-  const { clock, random, logger } = parts;
-  const component =
-    typeof componentOrFactory === 'function' ? await componentOrFactory(node.parts) : componentOrFactory;
-  // All gateways of a node share one table, so that a device has one session, whatever transport it uses.
-  const sessions = hostOf(node).keep('sessions of devices', (): Sessions => new SessionTable());
-  const gateway = new Gateway(
-    {
-      bus,
-      durablePublisher: nodeSinksOf(node),
-      component,
-      protocol,
-      sessions,
-      clock,
-      random: forkNext(random, 'gateway'),
-      logger,
-      host: devices.host,
-      login,
-      ...requestHandlersOf(node, devices),
-      revocations: deviceRevocationsOf(node),
-      products: productsOf(node),
-      history: historyNotesOf(node),
-      usage: usageOf(node),
-      acknowledgements: gatewayMetrics.acknowledgementDuration.in(parts.metrics, { transport: component.kind }),
-      payerOf,
-    },
-    gatewayOptions,
-  );
+  const { parts } = node;
+  const deps = await loadSessionDeps(node);
+  const component = typeof componentOrFactory === 'function' ? await componentOrFactory(parts) : componentOrFactory;
+  const acknowledgements = gatewayMetrics.acknowledgementDuration.in(parts.metrics, { transport: component.kind });
+  const gateway = new Gateway({ ...deps, component, protocol, acknowledgements, payerOf }, gatewayOptions);
   // Tell all nodes for which products this protocol takes the time of a report from the message itself.
   offerTimedProducts(node, options.protocol?.timedProducts);
   let metrics: CounterMetrics | undefined;
@@ -251,13 +200,8 @@ function exportGatewayMetrics(parts: HostParts, component: NetworkComponent, gat
   const labels = { transport: component.kind, address: addressToText(component.local) };
   return new CounterMetrics(parts, () => {
     const { counters, network } = gateway.stats();
-    const { devices, commandsPending, ...events } = counters;
     const { connections = 0, clients = 0, ...networkEvents } = network;
-    const gatewayReadings = [
-      gatewayMetrics.events.reading(events, labels),
-      gatewayMetrics.devices.reading(devices, labels),
-      gatewayMetrics.commandsPending.reading(commandsPending, labels),
-    ];
+    const gatewayReadings = toGatewayReadings(counters, labels);
     // A broker exports the metrics of its listeners itself.
     if (component.isShared === true) return gatewayReadings;
     return [

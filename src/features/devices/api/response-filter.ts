@@ -1,4 +1,4 @@
 /** Whether an MQTT filter matches only the response topics (`answer/…`) of the JSON protocol. */
 export function isResponseFilter(filter: string): boolean {
-  return /^[^/]+\/[^/]+\/answer\/(?:#|(?:\+|wanted|file|firmware|provision)(?:\/[^/]+)?)$/.test(filter);
+  return /^[^/]+\/[^/]+\/answer\/[^/]+(?:\/[^/]+)?$/.test(filter);
 }

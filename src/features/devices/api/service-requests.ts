@@ -1,9 +1,21 @@
+import type { CancelToken } from '../../../base/cancel.ts';
+
 /**
  * Requests that a device protocol can make to the cluster on behalf of a device, in addition to directory lookups. The
  * gateway serves them, and the protocol encodes the response for the device. The `ticket` of a `file` request is the
  * signed part of the file's URL.
  */
 export type DeviceServiceRequest =
+  /** A request that a responder on the bus answers. The client's later messages do not wait for the response. */
+  | {
+      readonly kind: 'request';
+      readonly name: string;
+      readonly input: unknown;
+      /** @internal */
+      readonly timeoutMs?: number;
+      /** @internal */
+      readonly cancel?: CancelToken;
+    }
   /**
    * `wanted` fetches the device's desired values, and `firmware` its pending update. `attributes` fetches its settings
    * and latest values, and also the desired values and the pending update if they can be read.
@@ -37,6 +49,8 @@ export type DeviceServiceRequest =
 
 /** The response to a `DeviceServiceRequest`. */
 export interface DeviceServiceResponse {
+  /** What the responder of a `request` has returned. */
+  readonly output?: unknown;
   readonly wanted?: { readonly version: number; readonly values: Readonly<Record<string, unknown>> } | undefined;
   /** The pending firmware update. */
   readonly firmware?: FirmwareMetadata | undefined;
@@ -44,7 +58,8 @@ export interface DeviceServiceResponse {
   /** The newly issued secret, keyed by its name. */
   readonly issued?: Readonly<Record<string, string>>;
   /**
-   * Set if the request has failed. On a transport with responses, such as HTTP, the device gets a status code instead.
+   * Set if the request has failed. On a transport with responses, such as HTTP, a built-in request gets a status code
+   * instead.
    */
   readonly error?: { readonly code: string; readonly message: string };
 }

@@ -55,7 +55,7 @@ export async function tryProtocol(work: CommandRuntime, source: string, flags: D
   let topic = steps.find(({ flag }) => flag === 'topic')?.text;
   for (const step of steps) {
     if (step.flag === 'topic') topic = step.text;
-    else dryRun.receive(topic, toBytes(step));
+    else await dryRun.receive(topic, toBytes(step));
   }
   dryRun.end();
   if (flags.command !== undefined) {
@@ -98,9 +98,14 @@ class ProtocolDryRun {
    * Bytes without a topic are split into frames, as on TCP. Users do not type the delimiter after a message, so it is
    * appended.
    */
-  receive(topic: string | undefined, bytes: Uint8Array): void {
+  async receive(topic: string | undefined, bytes: Uint8Array): Promise<void> {
     if (topic !== undefined || this.#framer === undefined) return this.#decode(topic ?? '', bytes);
-    const why = this.#framer.push(this.#framer.wrap(bytes) ?? bytes, (frame) => this.#decode('', frame));
+    const frames: Uint8Array[] = [];
+    const why = this.#framer.push(
+      this.#framer.wrap(bytes) ?? bytes,
+      (frame) => void frames.push(Uint8Array.from(frame)),
+    );
+    for (const frame of frames) await this.#decode('', frame);
     return why === undefined ? undefined : this.#fail('refused', why);
   }
 
@@ -129,8 +134,8 @@ class ProtocolDryRun {
     return 'fault' in message ? this.#fail('refused', message.why) : this.#send(message);
   }
 
-  #decode(topic: string, payload: Uint8Array): void {
-    const decoded = this.#protocol.decode({ topic, payload, qos: 0, headers: {} }, this.#client);
+  async #decode(topic: string, payload: Uint8Array): Promise<void> {
+    const decoded = await this.#protocol.decode({ topic, payload, qos: 0, headers: {} }, this.#client);
     if ('fault' in decoded) {
       this.#fail(
         'refused',
@@ -143,15 +148,21 @@ class ProtocolDryRun {
     for (const item of items) this.#show(item);
   }
 
+  /** Shows a request, or the next part of a large message. */
+  #showMore({ needs, read }: DecodedItem & { readonly kind: 'more' }): void {
+    if (needs?.asks?.kind === 'request') {
+      const { name, input } = needs.asks;
+      return this.#print({ kind: 'request', device: toName(needs.device), name, input });
+    }
+    const remainingItems = this.#protocol.readMore(read, this.#client);
+    return 'fault' in remainingItems
+      ? this.#fail('refused', remainingItems.why)
+      : [remainingItems].flat().forEach((next) => this.#show(next));
+  }
+
   #show(item: DecodedItem): void {
     if (item.kind === 'send') return this.#send(item.message);
-    // The protocol decodes a large message in parts.
-    if (item.kind === 'more') {
-      const remainingItems = this.#protocol.readMore(item.read, this.#client);
-      return 'fault' in remainingItems
-        ? this.#fail('refused', remainingItems.why)
-        : [remainingItems].flat().forEach((next) => this.#show(next));
-    }
+    if (item.kind === 'more') return this.#showMore(item);
     if (item.kind === 'unreadable') return this.#fail('refused', item.why);
     this.#seenOrigins.push(item);
     if (item.kind === 'login') return this.#print({ kind: item.kind, device: toName(item.device) });

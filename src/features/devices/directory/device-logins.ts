@@ -30,6 +30,12 @@ export interface LoginApplicant {
   readonly onProof?: (proof: VerifiedSecret) => void;
 }
 
+/** The decision on a login. `proof` is set if a secret has matched. */
+export interface LoginResult {
+  readonly verdict: DeviceVerdict;
+  readonly proof?: VerifiedSecret | undefined;
+}
+
 /**
  * Creates an entry, with at most a parent, for a device that has none. Resolves with false if its tenant is at its
  * device limit.

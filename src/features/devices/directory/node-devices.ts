@@ -41,7 +41,6 @@ import type {
   DeviceWaitOptions,
   DeviceState,
   DeviceValues,
-  DeviceVerdict,
   DeviceWanted,
   ExportedDevice,
   WantedValues,
@@ -81,6 +80,7 @@ import { type RecordIndex, tokenSecret } from './record-index.ts';
 import { tenantFullMessage, Registrations } from './registrations.ts';
 import { SecretChanges } from './secrets/secret-changes.ts';
 import type { SlotQueries } from './slot-queries.ts';
+import type { LoginResult } from './device-logins.ts';
 
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;
@@ -411,12 +411,12 @@ export class NodeDevices implements DirectoryMethods {
    * Checks a login that a device protocol has decoded. A login without a secret succeeds only for a device that has no
    * secrets.
    */
-  async login({ device, secret, verify }: DeviceLogin): Promise<DeviceVerdict> {
+  async login({ device, secret, secretName = 'password', verify }: DeviceLogin): Promise<LoginResult> {
     if (verify !== undefined) {
-      return this.host.login(device, (secrets) => verify(secrets, this.#context.clock.wallMs()));
+      return { verdict: await this.host.login(device, (secrets) => verify(secrets, this.#context.clock.wallMs())) };
     }
-    if (secret === undefined) return this.host.identify(device);
-    return this.host.login(device, ({ password }) => this.#isSameSecret(password, secret));
+    if (secret === undefined) return { verdict: await this.host.identify(device) };
+    return this.#checkSecret(device, secretName, secret);
   }
 
   /** Handles a protocol's directory lookup. Rejects if records are unreachable. */
@@ -511,11 +511,7 @@ export class NodeDevices implements DirectoryMethods {
     return { ...entry, labels: { ...entry.labels, [label]: displayName } };
   }
 
-  async #checkSecret(
-    device: DeviceRef,
-    secretName: string,
-    secret: string,
-  ): Promise<{ verdict: DeviceVerdict; proof: VerifiedSecret | undefined }> {
+  async #checkSecret(device: DeviceRef, secretName: string, secret: string): Promise<LoginResult> {
     let proof: VerifiedSecret | undefined;
     const verdict = await this.host.login(device, (secrets) => this.#isSameSecret(secrets[secretName], secret), {
       secretName,

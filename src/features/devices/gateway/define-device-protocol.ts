@@ -1,10 +1,12 @@
 import { isBytes } from '../../../base/data.ts';
 import { readField } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
 import { checkFlag, checkFunction, checkOptionNames } from '../../../base/option-checks.ts';
 import { bytesToText } from '../../../base/text.ts';
 import type { CommandFrame, DecodeContext, ProtocolDefinition } from '../api/device-definition.ts';
 import type {
   AcceptedHandshake,
+  Decoded,
   DecodedItem,
   DeviceClient,
   DeviceCommand,
@@ -50,19 +52,14 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
     decode: ({ topic, payload }, client) => {
       const connection = connectionOf(client);
       const bytes = new Uint8Array(payload);
-      const items: DecodedItem[] = [];
       try {
-        const decoded = definition.decode(bytes, new FrameContext<State>(bytes, topic, client, connection.state)) ?? [];
-        for (const message of Array.isArray(decoded) ? decoded : [decoded]) {
-          addItems(items, message, product, connection);
-        }
+        const decoded = definition.decode(bytes, new FrameContext<State>(bytes, topic, client, connection.state));
+        return decoded instanceof Promise
+          ? toItemsLater(decoded, product, connection)
+          : toItems(decoded, product, connection);
       } catch (error) {
-        // `decode` refuses a frame by throwing, but these error types indicate a bug. The gateway logs their stack from
-        // a non-enumerable `cause`, so the result stays plain data.
-        const isBug = error instanceof TypeError || error instanceof ReferenceError;
-        return isBug ? Object.defineProperty(toPayloadError(error), 'cause', { value: error }) : toPayloadError(error);
+        return thrownToFault(error);
       }
-      return items;
     },
     // Matches the default command topic, `{product}/{device}/command/{name}`.
     findCommandTarget: (filter) => findDeviceByName(/^([^/+#]+\/[^/+#]+)\/command\/[^/]+$/.exec(filter)?.[1]),
@@ -165,6 +162,38 @@ function encode<State>(
   if (reply === false) return { ...message, reply: 'none' };
   // `next` means that the next reply without an id belongs to this command.
   return id === undefined ? { ...message, reply: 'next' } : { ...message, commandId: String(id) };
+}
+
+type DecodedFrame = Awaited<ReturnType<ProtocolDefinition['decode']>>;
+
+function toItems(decoded: DecodedFrame, product: string, connection: ConnectionIdentity): readonly DecodedItem[] {
+  const items: DecodedItem[] = [];
+  const messages = decoded ?? [];
+  for (const message of Array.isArray(messages) ? messages : [messages]) addItems(items, message, product, connection);
+  return items;
+}
+
+async function toItemsLater(
+  decoding: Promise<DecodedFrame>,
+  product: string,
+  connection: ConnectionIdentity,
+): Promise<Decoded> {
+  try {
+    return toItems(await decoding, product, connection);
+  } catch (error) {
+    // A service that is unavailable for now says nothing about the frame, which must be decoded again.
+    if (isTransient(error)) throw error;
+    return thrownToFault(error);
+  }
+}
+
+/**
+ * `decode` refuses a frame by throwing, but some types of errors indicate a bug. The gateway logs their stack from a
+ * non-enumerable `cause`, so the result stays plain data.
+ */
+function thrownToFault(error: unknown): DeviceFault {
+  const isBug = error instanceof TypeError || error instanceof ReferenceError;
+  return isBug ? Object.defineProperty(toPayloadError(error), 'cause', { value: error }) : toPayloadError(error);
 }
 
 function toPayloadError(error: unknown): DeviceFault {

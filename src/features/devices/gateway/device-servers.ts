@@ -1,15 +1,16 @@
 import type { PortCommand } from '../api.ts';
-import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession } from '../api/device.ts';
+import type { DeviceClient, DeviceProtocol, DeviceRef } from '../api/device.ts';
 import type { LastRoute } from '../directory/holders.ts';
-import type { DeviceInbox } from './device-inbox.ts';
+import type { SessionInbox } from '../session/session-inbox.ts';
 import { orderKeyOf } from '../session/online-devices.ts';
+import type { Session } from '../session/session-client.ts';
 
 /** The inbox of a server's client, which knows its permissions and the product for which it last sent a message. */
-type Server = Pick<DeviceInbox, 'allows' | 'takeovers'>;
+type Server = Pick<SessionInbox, 'allows' | 'takeovers'>;
 
 /** A temporary session that is not in the session table. `users` counts its pending commands. */
 interface BorrowedSession {
-  readonly session: DeviceSession;
+  readonly session: Session;
   users: number;
 }
 
@@ -38,7 +39,7 @@ export class DeviceServers {
   }
 
   /** Returns the temporary session of a device, so that a reply can be matched with its pending command. */
-  findBorrowed(device: DeviceRef): DeviceSession | undefined {
+  findBorrowed(device: DeviceRef): Session | undefined {
     return this.#borrowed.get(orderKeyOf(device))?.session;
   }
 
@@ -50,7 +51,7 @@ export class DeviceServers {
     device: DeviceRef,
     route: LastRoute,
     command: PortCommand & { readonly via: DeviceRef | undefined },
-    run: (session: DeviceSession) => Promise<unknown>,
+    run: (session: Session) => Promise<unknown>,
   ): Promise<unknown> | undefined {
     const client = this.#findServer(device, route, command);
     if (client === undefined) return undefined;

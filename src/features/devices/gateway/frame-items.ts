@@ -1,14 +1,15 @@
 /**
  * Supports `defineDeviceProtocol`, with which users write their own protocols. Their `decode` returns simple objects
  * (`FrameMessage`), such as `{ device, properties, send }`. This file validates them and splits each into the items
- * that the gateway processes one by one: a login, a report, an event, a reply, a change of online state, or a frame to
- * send back.
+ * that the gateway processes one by one: a login, a report, an event, a reply, a request, a change of online state,
+ * or a frame to send back.
  */
 import { isBytes } from '../../../base/data.ts';
 import { isPlainObject } from '../../../base/data.ts';
 import { textToBytes } from '../../../base/text.ts';
-import type { FrameMessage } from '../api/device-definition.ts';
+import type { FrameMessage, FrameRequest } from '../api/device-definition.ts';
 import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.ts';
+import { toOutput, toServiceRequest } from '../session/named-requests.ts';
 
 /**
  * The device that a connection has logged in as. A pooled client, which stands for unrelated devices, never has one.
@@ -29,7 +30,7 @@ export function addItems(
   identity: ConnectionIdentity,
 ): void {
   const fieldCount = checkAndCountFields(message);
-  const { login, send } = message;
+  const { login, send, request } = message;
   // Before the login, a result with only `send`, such as a challenge, belongs to no device.
   const isOnlyResponse = fieldCount === 1 && send !== undefined && identity.device === undefined;
   const origin = isOnlyResponse ? undefined : readOrigin(message, product, identity);
@@ -44,9 +45,26 @@ export function addItems(
     // A result without content, such as a heartbeat, still shows that the device is online.
     else if (items.length === before) items.push({ kind: 'online', ...origin });
   }
-  if (send === undefined) return;
-  const topic = origin === undefined ? '' : `${origin.device.product}/${origin.device.id}/answer`;
-  items.push({ kind: 'send', message: frameToMessage(send, topic) });
+  if (send !== undefined) items.push(toResponse(send, origin?.device));
+  if (request !== undefined && origin !== undefined) items.push(toRequest(request, origin.device));
+}
+
+function toResponse(frame: unknown, device: DeviceRef | undefined): DecodedItem {
+  return { kind: 'send', message: frameToMessage(frame, device ? `${device.product}/${device.id}/answer` : '') };
+}
+
+function toRequest({ name, input, respond }: FrameRequest, device: DeviceRef): DecodedItem {
+  const asks = toServiceRequest(toName('the name of a request', name), input);
+  if (typeof asks === 'string') throw new Error(asks);
+  if (typeof respond !== 'function') throw new TypeError('a request needs the function respond');
+  return {
+    kind: 'more',
+    needs: { device, asks },
+    read: (answer) => {
+      const frame = answer && respond({ output: toOutput(answer), error: answer.error });
+      return frame === undefined ? [] : toResponse(frame, device);
+    },
+  };
 }
 
 /** Parses `product/id`. */
@@ -73,6 +91,7 @@ const frameFields: ReadonlySet<string> = new Set([
   'event',
   'data',
   'reply',
+  'request',
   'send',
   'timeMs',
   'onlineForMs',
@@ -83,7 +102,7 @@ function checkAndCountFields(message: unknown): number {
   if (message instanceof Promise) {
     // The error below reports the mistake. Handle the promise, because an unhandled rejection would end the process.
     void Promise.allSettled([message]);
-    throw new TypeError('decode must not be async');
+    throw new TypeError('decode must not return a list of promises: make it async, and await them');
   }
   if (typeof message !== 'object' || message === null) {
     throw new TypeError('decode must return objects such as { device, properties }');

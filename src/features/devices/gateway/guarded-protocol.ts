@@ -1,6 +1,7 @@
 import { isBytes } from '../../../base/data.ts';
 import { findLogId } from '../../../base/unexpected-errors.ts';
 import { errorText, readField } from '../../../base/errors.ts';
+import { isTransient } from '../../../base/failures.ts';
 import { logHandlerBug, thrownToStack } from '../../../base/handler-bugs.ts';
 import type { LogFields, Logger } from '../../../base/logger.ts';
 import type {
@@ -36,10 +37,21 @@ export class GuardedProtocol implements DeviceProtocol {
     this.#logger = logger;
   }
 
-  decode(message: TransportMessage, client: DeviceClient): Decoded {
+  /** A promise rejects only with a transient error, after which the message can be decoded again. */
+  decode(message: TransportMessage, client: DeviceClient): Decoded | Promise<Decoded> {
     try {
-      return this.#check(this.#protocolFor(client).decode(message, client), client);
+      const decoded = this.#protocolFor(client).decode(message, client);
+      return decoded instanceof Promise ? this.#checkLater(decoded, client) : this.#check(decoded, client);
     } catch (error) {
+      return this.#onThrown('decode', error, client);
+    }
+  }
+
+  async #checkLater(decoding: Promise<Decoded>, client: DeviceClient): Promise<Decoded> {
+    try {
+      return this.#check(await decoding, client);
+    } catch (error) {
+      if (isTransient(error)) throw error;
       return this.#onThrown('decode', error, client);
     }
   }

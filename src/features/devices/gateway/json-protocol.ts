@@ -16,7 +16,7 @@ import type {
   TransportMessage,
 } from '../api/device.ts';
 import { isJsonTooDense, tooDenseText } from '../../../base/json-size.ts';
-import { decodeRequest, requestNames } from './json-requests.ts';
+import { decodeRequest } from './json-requests.ts';
 
 /**
  * The protocol of devices that send JSON on topics, such as MQTT topics. The topic names the device, so the client id
@@ -29,7 +29,7 @@ import { decodeRequest, requestNames } from './json-requests.ts';
  * {product}/{device}/reply           { "id": "k3-1", "output": … }                the command succeeded
  * {product}/{device}/reply           { "id": "k3-1", "output": …, "more": true }  a part of the reply
  * {product}/{device}/reply           { "id": "k3-1", "error": "no such fan" }     the command failed
- * {product}/{device}/ask/{name}      { "id": "1", … }                             a request of the device
+ * {product}/{device}/ask/{name}      { "id": "1", "input": … }                    a request of the device
  * {product}/{device}/answer/{name}   { "id": "1", "output": … }                   the response, or `error`
  * ```
  */
@@ -129,7 +129,7 @@ function decodeRequestMessage(
   { topic, payload, isRetained }: TransportMessage,
   client: DeviceClient | undefined,
 ): DecodedItem | DeviceFault {
-  if (!requestNames.has(name) || isRetained === true || client?.hasOtherTopics === true) return topicError(topic);
+  if (!isName(name) || isRetained === true || client?.hasOtherTopics === true) return topicError(topic);
   const parsed = payload.length === 0 ? { value: {} } : readJson(payload);
   const decoded = 'fault' in parsed ? parsed : decodeRequest(device, name, parsed.value);
   return 'fault' in decoded ? { ...decoded, sender: device } : decoded;

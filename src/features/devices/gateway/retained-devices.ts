@@ -1,10 +1,11 @@
-import type { DecodedItem, DeviceClient, DeviceOrigin, DeviceRef, DeviceSession, Sessions } from '../api/device.ts';
+import type { DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../api/device.ts';
 import { refToName } from '../directory/device-name.ts';
 import type { GatewayHost } from '../directory/gateway-host.ts';
 import { goodValues } from '../directory/good-values.ts';
 import { type DevicePublisher, findReportTimeMs } from '../session/device-publisher.ts';
 import type { OnlineDevices } from '../session/online-devices.ts';
 import { RetainedStates } from './retained-states.ts';
+import type { Session, Sessions } from '../session/session-client.ts';
 
 export interface RetainedDeps {
   readonly host: GatewayHost;
@@ -26,9 +27,9 @@ export class RetainedDevices {
   readonly #client: DeviceClient;
   readonly #states: RetainedStates;
   /** Sessions that were opened by a retained message and have had no live message yet. */
-  readonly #assumedOnline = new WeakSet<DeviceSession>();
+  readonly #assumedOnline = new WeakSet<Session>();
   /** Sessions that have had a live message. */
-  readonly #live = new WeakSet<DeviceSession>();
+  readonly #live = new WeakSet<Session>();
 
   /**
    * Retained values are stored with a time before `connectedAtMs`, so that every live value of this connection is newer

@@ -42,8 +42,11 @@ export class TenantProtocol implements DeviceProtocol {
     this.name = this.#inner.name;
   }
 
-  decode(message: TransportMessage, client: DeviceClient): Decoded {
-    return toClusterDecoded(this.#inner.decode(message, this.#proxyOf(client)), client);
+  decode(message: TransportMessage, client: DeviceClient): Decoded | Promise<Decoded> {
+    const decoded = this.#inner.decode(message, this.#proxyOf(client));
+    return decoded instanceof Promise
+      ? decoded.then((result) => toClusterDecoded(result, client))
+      : toClusterDecoded(decoded, client);
   }
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {

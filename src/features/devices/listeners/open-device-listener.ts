@@ -10,6 +10,7 @@ import { createComponent } from './create-component.ts';
 import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.ts';
 import { admitCertificate, admitModem } from './admit-certificate.ts';
 import { ListenerSockets } from './listener-sockets.ts';
+import { mapDecoded } from '../api/map-decoded.ts';
 import { devicesOf } from '../api/directory.ts';
 import { gatewayLimits } from '../api/gateway-options.ts';
 import { guessesOf } from '../../../host/node-guesses.ts';
@@ -200,7 +201,8 @@ function createDelegatingProtocol(plan: () => ListenerPlan, decode: DeviceProtoc
   return {
     name: current().name,
     needsLogin: current().needsLogin,
-    decode: (message, client) => message.decoded ?? checkSecrets(decode(message, client), plan()),
+    decode: (message, client) =>
+      message.decoded ?? mapDecoded(decode(message, client), (decoded) => checkSecrets(decoded, plan())),
     encode: (device, command, client) => current().encode(device, command, client),
     findCommandTarget: (filter, client) => current().findCommandTarget(filter, client),
     grantsFilter: (filter, client) => current().grantsFilter?.(filter, client) === true,

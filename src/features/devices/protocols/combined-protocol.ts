@@ -82,12 +82,26 @@ export class CombinedProtocol implements DeviceProtocol {
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is not a topic of ${this.name}` };
   }
 
-  decode(message: TransportMessage, client: DeviceClient): Decoded {
-    for (const protocol of this.#protocolsFor(message.topic)) {
+  decode(message: TransportMessage, client: DeviceClient): Decoded | Promise<Decoded> {
+    return this.#decodeWith(this.#protocolsFor(message.topic), message, client);
+  }
+
+  #decodeWith(
+    protocols: readonly DeviceProtocol[],
+    message: TransportMessage,
+    client: DeviceClient,
+  ): Decoded | Promise<Decoded> {
+    for (const protocol of protocols) {
       const decoded = protocol.decode(message, client);
-      if (!('fault' in decoded) || decoded.fault !== 'topic-invalid') {
-        return this.#rememberAll(client, decoded, protocol);
+      if (decoded instanceof Promise) {
+        const [rest, cloned] = [protocols.slice(protocols.indexOf(protocol) + 1), new Uint8Array(message.payload)];
+        return decoded.then((result) =>
+          isOtherTopic(result)
+            ? this.#decodeWith(rest, { ...message, payload: cloned }, client)
+            : this.#rememberAll(client, result, protocol),
+        );
       }
+      if (!isOtherTopic(decoded)) return this.#rememberAll(client, decoded, protocol);
     }
     return this.#unknownTopic;
   }
@@ -179,4 +193,8 @@ export class CombinedProtocol implements DeviceProtocol {
       this.#clientsWithOverrides.add(client);
     }
   }
+}
+
+function isOtherTopic(decoded: Decoded): boolean {
+  return 'fault' in decoded && decoded.fault === 'topic-invalid';
 }

@@ -1,6 +1,6 @@
 import { findTextCost, heapCosts, type Payer } from '../../../cluster/access/machine/quotas.ts';
 import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.ts';
-import type { DeviceClient, DeviceSession, Sessions } from '../api/device.ts';
+import type { Session, SessionClient, Sessions } from './session-client.ts';
 
 export interface ClientChargesDeps {
   readonly usage: Usage;
@@ -17,7 +17,7 @@ export interface ClientChargesDeps {
  */
 export class ClientCharges {
   readonly #deps: ClientChargesDeps;
-  readonly #holdings = new WeakMap<DeviceClient, Holding>();
+  readonly #holdings = new WeakMap<SessionClient, Holding>();
 
   constructor(deps: ClientChargesDeps) {
     this.#deps = deps;
@@ -27,10 +27,10 @@ export class ClientCharges {
    * Starts to charge a client, with the devices that it already has, to this user. If a refusal is returned, the client
    * MUST be closed.
    */
-  startCharging(client: DeviceClient, user: string): UsageRefusal | undefined {
+  startCharging(client: SessionClient, user: string): UsageRefusal | undefined {
     const { usage, sessions, payerOf, countsConnectionsAndMessages: countsClients } = this.#deps;
     this.stopCharging(client);
-    const holding = usage.open(payerOf(user));
+    const holding = usage.open(client.payer ?? payerOf(user));
     this.#holdings.set(client, holding);
     const devices = sessions.of(client).length;
     holding.add('devices', devices, devices * heapCosts.device);
@@ -48,21 +48,32 @@ export class ClientCharges {
     return undefined;
   }
 
-  stopCharging(client: DeviceClient): void {
+  stopCharging(client: SessionClient): void {
     this.#holdings.get(client)?.close();
   }
 
   /** Counts a message, or returns a refusal if it is too large or exceeds the rate limit. */
-  takeMessage(client: DeviceClient, bytes: number): UsageRefusal | undefined {
+  takeMessage(client: SessionClient, bytes: number): UsageRefusal | undefined {
     const holding = this.#deps.countsConnectionsAndMessages ? this.#holdings.get(client) : undefined;
     return holding?.usage.takeMessage(holding.payer, bytes);
   }
 
-  hasCapacityForDevice(client: DeviceClient): boolean {
+  /**
+   * Counts a message of a client that can be slowed down. Returns the milliseconds for which its next message must wait,
+   * or a refusal if this one is too large.
+   */
+  spendMessage(client: SessionClient, bytes: number): UsageRefusal | number {
+    const holding = this.#holdings.get(client);
+    if (holding === undefined) return 0;
+    holding.meter?.countIn(bytes);
+    return holding.usage.findSizeRefusal(holding.payer, bytes) ?? holding.usage.spendMessage(holding.payer);
+  }
+
+  hasCapacityForDevice(client: SessionClient): boolean {
     return this.#holdings.get(client)?.findRefusal('devices') === undefined;
   }
 
-  isAtDeviceQuota(client: DeviceClient): boolean {
+  isAtDeviceQuota(client: SessionClient): boolean {
     const holding = this.#holdings.get(client);
     return holding?.usage.isAtQuota(holding.payer, 'devices') === true;
   }
@@ -71,7 +82,7 @@ export class ClientCharges {
    * Counts a device that has connected (1) or disconnected (-1). Its record in the directory remains, and is still
    * charged.
    */
-  countDevice({ client, device }: DeviceSession, sign: 1 | -1): void {
+  countDevice({ client, device }: Session, sign: 1 | -1): void {
     const holding = this.#holdings.get(client);
     holding?.add('devices', sign, sign * heapCosts.device);
     if (sign === -1) holding?.chargeLeftover(`${device.product}/${device.id}`, heapCosts.record);

@@ -1,8 +1,9 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.ts';
-import type { DeviceClient, DeviceMessage, DeviceOrigin, DeviceRef, DeviceSession } from '../api/device.ts';
+import type { DeviceMessage, DeviceOrigin, DeviceRef } from '../api/device.ts';
 import { refToName } from '../directory/device-name.ts';
 import type { Visit } from '../directory/device-visits.ts';
 import { orderKeyOf } from './online-devices.ts';
+import type { Session, SessionClient } from './session-client.ts';
 
 /**
  * Whether a message takes its device over from another client. `takes`: from any client. `moves`: only from a
@@ -16,7 +17,7 @@ export type TakeoverClaim = 'takes' | 'moves' | 'shares';
  * that merely reports for a connected device must not do so.
  */
 export class ClientClaims {
-  readonly #client: DeviceClient;
+  readonly #client: SessionClient;
   /**
    * The devices to whose commands the client has subscribed without taking them over. It may be a mere observer, and
    * shows that it is the device only by also sending a message for it.
@@ -25,7 +26,7 @@ export class ClientClaims {
   /** The device of the client's last message. */
   #lastDevice: DeviceRef | undefined;
 
-  constructor(client: DeviceClient) {
+  constructor(client: SessionClient) {
     this.#client = client;
   }
 
@@ -80,7 +81,7 @@ export class ClientClaims {
 }
 
 /** Checks whether a claim is strong enough to take a session from its client. */
-export function isTakenBy(claim: TakeoverClaim, { client }: DeviceSession): boolean {
+export function isTakenBy(claim: TakeoverClaim, { client }: Session): boolean {
   return claim === 'takes' || (claim === 'moves' && client.onlineForMs !== undefined);
 }
 

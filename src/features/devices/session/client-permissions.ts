@@ -1,9 +1,10 @@
 import { Principal } from '../../../cluster/access/principal.ts';
 import { neverRevoked, type Revocations } from '../../../cluster/access/revocations.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
-import type { DeviceClient, DeviceRef } from '../api/device.ts';
+import type { DeviceRef } from '../api/device.ts';
 import { findName, nameToRef } from '../directory/device-name.ts';
 import { orderKeyOf } from './online-devices.ts';
+import type { SessionClient } from './session-client.ts';
 
 /**
  * Keeps the principal of one client of a gateway, which is its identity and the devices for which it may send messages.
@@ -12,7 +13,7 @@ import { orderKeyOf } from './online-devices.ts';
  * secret.
  */
 export class ClientPermissions {
-  readonly #client: DeviceClient;
+  readonly #client: SessionClient;
   readonly #revocations: Revocations;
   readonly #onRevoked: () => void;
   #principal: Principal;
@@ -20,11 +21,11 @@ export class ClientPermissions {
   #hasEnded = false;
 
   /** @param onRevoked - Closes the connection. */
-  constructor(client: DeviceClient, revocations: Revocations, onRevoked: () => void) {
+  constructor(client: SessionClient, revocations: Revocations, onRevoked: () => void) {
     this.#client = client;
     this.#revocations = revocations;
     this.#onRevoked = onRevoked;
-    this.#principal = this.#createPrincipal(client.user ?? '', revocations.count);
+    this.#principal = this.#createPrincipal(client.user ?? '', revocations.count, client.pass?.secretSinceMs);
   }
 
   get principal(): Principal {
@@ -33,10 +34,10 @@ export class ClientPermissions {
 
   /**
    * Called when the client has logged in through its protocol. `since` is the revocation count from before the login
-   * check.
+   * check, and `secretSinceMs` is when the secret of this login was issued.
    */
-  onLogin(device: DeviceRef, since: number): void {
-    this.#principal = this.#createPrincipal(orderKeyOf(device), since);
+  onLogin(device: DeviceRef, since: number, secretSinceMs: number | undefined): void {
+    this.#principal = this.#createPrincipal(orderKeyOf(device), since, secretSinceMs);
   }
 
   end(): void {
@@ -45,10 +46,8 @@ export class ClientPermissions {
   }
 
   /** Creates the principal for a login, and listens for its revocations after the count `since`. */
-  #createPrincipal(name: string, since: number): Principal {
+  #createPrincipal(name: string, since: number, secretSinceMs: number | undefined): Principal {
     const client = this.#client;
-    // A login through the protocol uses a different secret than the connection.
-    const secretSinceMs = name === client.user ? client.pass?.secretSinceMs : undefined;
     // Only the login of a device, named `product/id`, can be revoked.
     const revoked = name.includes('/') ? this.#revocations.signalOf(name, since, secretSinceMs) : neverRevoked;
     this.#unlisten?.();
@@ -68,12 +67,13 @@ export class ClientPermissions {
     this.#onRevoked();
     // A pooled client, which stands for unrelated devices, stays open, and checks its credentials again with the next
     // request.
-    if (this.#client.isPooled === true) this.#principal = this.#createPrincipal(name, this.#revocations.count);
+    const { isPooled, pass } = this.#client;
+    if (isPooled === true) this.#principal = this.#createPrincipal(name, this.#revocations.count, pass?.secretSinceMs);
   }
 }
 
 /** Returns the device that the user name of a client refers to. */
-export function findUserDevice({ user }: DeviceClient): DeviceRef | undefined {
+export function findUserDevice({ user }: SessionClient): DeviceRef | undefined {
   const name = findName(user);
   return name === undefined ? undefined : nameToRef(name);
 }

@@ -6,17 +6,27 @@ import { ClusterError } from '../../../base/errors.ts';
 import { estimateMutableBytes } from '../../../base/heap-bytes.ts';
 import type { Random } from '../../../base/random.ts';
 import type { PortReply } from '../api.ts';
-import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.ts';
+import type { DeviceCommand, DeviceRef, EncodedCommand } from '../api/device.ts';
+import type { Session, SessionClient } from './session-client.ts';
+
+/** A command that is ready to be sent, and how its reply is found. */
+export interface PreparedCommand extends Pick<EncodedCommand, 'reply' | 'commandId' | 'timeoutMs'> {
+  /** Sends it to the client that now holds the device. It settles like `DeviceClient.send`. */
+  send(client: SessionClient): Promise<void>;
+  /** Called if the command fails after `send`. Returns true if it was taken back before it reached the device. */
+  withdraw(client: SessionClient): boolean;
+}
 
 export interface CommandDeps {
   readonly clock: Clock;
   readonly random: Random;
-  readonly protocol: DeviceProtocol;
+  /** Throws a `ClusterError` if the command cannot be sent. */
+  readonly prepare: (command: DeviceCommand, request: CommandRequest) => PreparedCommand;
   /**
    * A reply with `more` announces further parts. This is called if a command fails after only one such reply, and its
    * product does not say whether replies have parts. The device then probably uses `more` for something else.
    */
-  readonly onIncompleteReply: (session: DeviceSession) => void;
+  readonly onIncompleteReply: (session: Session) => void;
 }
 
 /** Limits on the number and duration of pending commands. */
@@ -29,7 +39,7 @@ export interface CommandLimits {
 
 /** A command to send to a device of this gateway. */
 export interface CommandRequest {
-  readonly session: DeviceSession;
+  readonly session: Session;
   readonly name: string;
   readonly input: unknown;
   /** The parent that carries the device. */
@@ -51,9 +61,8 @@ export interface CommandRequest {
 }
 
 /**
- * Sends the commands of one gateway to its devices, and matches their replies. The gateway's protocol encodes each
- * command, and it goes out through the device's session, which ties the device to the client connection that carries
- * it.
+ * Sends commands to the devices of one hub, and matches their replies. A command goes to the client that has the device's
+ * session.
  *
  * A command is pending from `run` until it gets its final reply, times out, is cancelled, or its session ends. A
  * command that needs no reply completes when it is sent.
@@ -69,7 +78,7 @@ export class DeviceCommands {
   readonly #limits: CommandLimits;
   readonly #prefix: string;
   readonly #pending = new Map<string, PendingCommand>();
-  readonly #bySession = new Map<DeviceSession, Set<PendingCommand>>();
+  readonly #bySession = new Map<Session, Set<PendingCommand>>();
   /**
    * Ids of commands that ended without a reply, oldest first. A reply with one of them is late; with any other id it is
    * unknown.
@@ -88,7 +97,7 @@ export class DeviceCommands {
     return this.#pending.size;
   }
 
-  hasPending(session: DeviceSession): boolean {
+  hasPending(session: Session): boolean {
     return this.#bySession.has(session);
   }
 
@@ -119,8 +128,7 @@ export class DeviceCommands {
       via,
       ...(knownTopic !== undefined && { knownTopic }),
     };
-    const message = this.#deps.protocol.encode(session.device, command, session.client);
-    if ('fault' in message) throw new ClusterError('invalid-value', `command ${name}: ${message.why}`);
+    const message = this.#deps.prepare(command, request);
     if (message.commandId !== undefined && this.#find(session, message.commandId) !== undefined) {
       throw new ClusterError(
         'overloaded',
@@ -139,7 +147,7 @@ export class DeviceCommands {
     pending.sentTo = session.client;
     if (message.timeoutMs !== undefined) pending.cleanups.push(this.#failAfter(id, message.timeoutMs));
     try {
-      await session.client.send(message);
+      await message.send(session.client);
     } catch (error) {
       this.#fail(id, ClusterError.from(error, 'unavailable'));
       return;
@@ -154,13 +162,13 @@ export class DeviceCommands {
   }
 
   /** Sends the oldest command whose reply has no id, unless it is already in flight. */
-  #sendNext(session: DeviceSession): void {
+  #sendNext(session: Session): void {
     const next = this.#find(session, undefined);
     if (next !== undefined && next.sentTo === undefined) void this.#send(next);
   }
 
   /** Finds the oldest command of a session that expects a reply with this id, or without an id. */
-  #find(session: DeviceSession, replyId: string | undefined): PendingCommand | undefined {
+  #find(session: Session, replyId: string | undefined): PendingCommand | undefined {
     for (const pending of this.#bySession.get(session) ?? []) if (pending.replyId === replyId) return pending;
     return undefined;
   }
@@ -169,7 +177,7 @@ export class DeviceCommands {
    * Matches a reply to its command. Returns `late` if nobody waits for it any more, `unknown` if this session received
    * no such command, and `unasked` if it has no id and no command is waiting.
    */
-  handleReply(session: DeviceSession, reply: PortReply): 'matched' | 'late' | 'unknown' | 'unasked' {
+  handleReply(session: Session, reply: PortReply): 'matched' | 'late' | 'unknown' | 'unasked' {
     const { commandId } = reply;
     const pending = this.#find(session, commandId);
     if (pending === undefined) {
@@ -190,7 +198,7 @@ export class DeviceCommands {
   }
 
   /** Moves the pending commands of a session to the one that `replace` creates, instead of failing them. */
-  carryOver(previous: DeviceSession, replace: () => DeviceSession | undefined): DeviceSession | undefined {
+  carryOver(previous: Session, replace: () => Session | undefined): Session | undefined {
     const sessionCommands = this.#bySession.get(previous);
     this.#bySession.delete(previous);
     const next = replace();
@@ -202,7 +210,7 @@ export class DeviceCommands {
   }
 
   /** Rejects all pending commands of a session that has ended. */
-  abandon(session: DeviceSession): void {
+  abandon(session: Session): void {
     for (const pending of this.#bySession.get(session) ?? []) {
       this.#removePending(pending);
       this.#rememberExpiredId(pending);
@@ -216,7 +224,7 @@ export class DeviceCommands {
   #addPending(
     id: string,
     { session, cancel, wait, replyParts }: CommandRequest,
-    message: EncodedCommand,
+    message: PreparedCommand,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
@@ -281,14 +289,14 @@ export class DeviceCommands {
 
 interface PendingCommand {
   readonly id: string;
-  session: DeviceSession;
+  session: Session;
   /** The id that the reply will have, or `undefined` if it has none. */
   readonly replyId: string | undefined;
-  readonly message: EncodedCommand;
+  readonly message: PreparedCommand;
   readonly wait: CommandRequest['wait'];
   readonly replyParts: boolean | undefined;
   /** The client to which the command was sent, or `undefined` while it waits for the previous command. */
-  sentTo: DeviceClient | undefined;
+  sentTo: SessionClient | undefined;
   /** The parts of a multi-part reply that have arrived so far. */
   parts?: { readonly outputs: unknown[]; bytes: number };
   readonly resolve: (output: unknown) => void;
@@ -326,16 +334,16 @@ function addPart(pending: PendingCommand, output: unknown): string | undefined {
  * sent.
  */
 function withdraw({ sentTo, session, message }: PendingCommand): ClusterError | undefined {
-  if (sentTo !== undefined && sentTo.withdraw?.(message) !== true) return undefined;
+  if (sentTo !== undefined && !message.withdraw(sentTo)) return undefined;
   const why = sentTo === undefined ? 'has not answered the command before it' : 'did not fetch it';
   return new ClusterError('unavailable', `the command was not sent: ${describeDevice(session)} ${why}`);
 }
 
-function describeDevice(session: DeviceSession): string {
+function describeDevice(session: Session): string {
   return `device ${session.device.product}/${session.device.id}`;
 }
 
-function describeRefusal(session: DeviceSession, output: unknown): string {
+function describeRefusal(session: Session, output: unknown): string {
   return typeof output === 'string'
     ? `${describeDevice(session)} says: ${output.slice(0, 200)}`
     : `${describeDevice(session)} refused`;

@@ -1,5 +1,5 @@
 /**
- * The last step of a device message in the gateway: validation, publishing and the decision to acknowledge.
+ * The last step of a device message: validation, publishing and the decision to acknowledge.
  *
  * The latest values are the last value of each property of a device. They are stored in the device's directory record,
  * and until then on a backup, which is another node.
@@ -14,14 +14,7 @@ import { ClusterError } from '../../../base/errors.ts';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.ts';
 import type { Latency } from '../../../io/metrics/latency.ts';
 import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.ts';
-import type {
-  DecodedItem,
-  DeviceMessage,
-  DeviceRef,
-  DeviceSession,
-  MessageOutcome,
-  TransportMessage,
-} from '../api/device.ts';
+import type { DeviceMessage, DeviceRef, MessageOutcome } from '../api/device.ts';
 import type { ValidatedReport } from '../api.ts';
 import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../api/machine/report-order.ts';
 import type { RolloutHooks } from '../api/message-hold.ts';
@@ -30,7 +23,6 @@ import type { Product } from '../api/product.ts';
 import { goodValues } from '../directory/good-values.ts';
 import { findEpochMs } from '../../../base/time/epoch.ts';
 import { type ArrivalDeps, ArrivalTimes } from './arrival-times.ts';
-import { toOldestFirst } from '../gateway/reading-lists.ts';
 import { findReportId } from './report-ids.ts';
 import type { GatewayCounters } from './gateway-counters.ts';
 import { orderKeyOf, type ReportingDevice } from './online-devices.ts';
@@ -41,9 +33,10 @@ import { utf8Length } from '../../../base/text.ts';
 import { toOwnName } from '../../../base/tenant-names.ts';
 import { LocalTimes } from './local-times.ts';
 import type { Offsets } from '../../../base/time/zone-offsets.ts';
+import type { Envelope, Session } from './session-client.ts';
 
 /** A device and the client that sends its messages. */
-type Sender = Pick<DeviceSession, 'device' | 'client'>;
+type Sender = Pick<Session, 'device' | 'client'>;
 
 export interface PublisherDeps extends ArrivalDeps {
   readonly clock: Clock;
@@ -88,7 +81,7 @@ interface BusMessage {
   readonly topic: string;
   readonly value: unknown;
   readonly key: string;
-  readonly headers: TransportMessage['headers'];
+  readonly headers: Envelope['headers'];
 }
 
 /**
@@ -142,11 +135,6 @@ export class DevicePublisher {
     this.#durableOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, failoverMs) };
   }
 
-  /** Returns the items of one message in the order in which they must be published. */
-  sortOldestFirst(items: readonly DecodedItem[]): readonly DecodedItem[] {
-    return toOldestFirst(items, this.#deps.products, this.#deps.clock.wallMs());
-  }
-
   /**
    * Validates a message against the model of its product. Returns the message with converted values, or the reason for
    * refusing it.
@@ -178,7 +166,7 @@ export class DevicePublisher {
     session: Sender,
     deviceState: ReportingDevice | undefined,
     decoded: PublishedMessage,
-    message: TransportMessage,
+    message: Envelope,
   ): MessageOutcome | Promise<MessageOutcome> {
     const timed = this.#toTimed(session.device, deviceState, decoded);
     if (message.qos > 0) return this.#publishAcknowledged(session, deviceState, timed, message);
@@ -202,7 +190,7 @@ export class DevicePublisher {
     session: Sender,
     deviceState: ReportingDevice | undefined,
     timed: TimedMessage,
-    message: TransportMessage,
+    message: Envelope,
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
     // Store the latest values provisionally. The returned function commits or reverts them.
@@ -245,7 +233,7 @@ export class DevicePublisher {
     session: Sender,
     event: BusMessage,
     decoded: PublishedMessage,
-    message: TransportMessage,
+    message: Envelope,
   ): 'taken' | undefined {
     if (this.#deps.durablePublisher?.pace?.holds(session.client.clientId) !== true) return undefined;
     const pending = this.#publishDurably(event, { lingers: this.#mayLinger(session, decoded) }, decoded, message);
@@ -288,7 +276,7 @@ export class DevicePublisher {
     { topic, value, key, headers }: BusMessage,
     { memo, lingers }: Pick<KeepOptions, 'memo' | 'lingers'>,
     decoded: PublishedMessage,
-    message: TransportMessage,
+    message: Envelope,
   ): Promise<KeepOutcome> | undefined {
     const { durablePublisher } = this.#deps;
     if (durablePublisher?.isNeeded(topic, memo) !== true) return undefined;
@@ -410,7 +398,7 @@ function toBusMessage(
   { device, client }: Sender,
   deviceState: ReportingDevice | undefined,
   { decoded, timeMs, order }: TimedMessage,
-  message: TransportMessage,
+  message: Envelope,
 ): BusMessage {
   const { id } = device;
   const product = client.tenant === undefined ? device.product : toOwnName(device.product);
@@ -426,7 +414,7 @@ function toBusMessage(
   return { topic, value, key, headers };
 }
 
-function hasHeaders({ headers }: TransportMessage): boolean {
+function hasHeaders({ headers }: Envelope): boolean {
   for (const _ in headers) return true;
   return false;
 }
@@ -439,7 +427,7 @@ function isAccepted(outcome: unknown): boolean {
  * Adds the order header, unless that would leave no room for the one header that a bridge adds. A report whose own
  * headers are near the limit is published without its order instead of being refused.
  */
-function withOrderHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
+function withOrderHeader(headers: Envelope['headers'], order: string): Envelope['headers'] {
   // This is several times faster than a spread with an extra field.
   const merged: Record<string, string> = { [orderHeader]: order };
   // Start with a reserve for the order header and the header of a bridge.
@@ -462,7 +450,7 @@ export function findReportTimeMs(timestamp: number | undefined, nowMs: number): 
   return timeMs === undefined || (timeMs !== timestamp && timeMs > nowMs + aheadMsMax) ? undefined : timeMs;
 }
 
-function toEventHeaders({ headers, publisher }: TransportMessage): TransportMessage['headers'] {
+function toEventHeaders({ headers, publisher }: Envelope): Envelope['headers'] {
   const allowed = withoutSystemHeaders(headers, 'device');
   return publisher === undefined ? allowed : { ...allowed, 'mqtt-publisher': publisher };
 }

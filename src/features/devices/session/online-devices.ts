@@ -9,23 +9,14 @@ import { hashText } from '../../../base/hash.ts';
 import { SplitMap } from '../../../base/collections/split-map.ts';
 import type { SenderPace, TopicMemo } from '../../../state/sinks/api.ts';
 import { reportTopic } from '../api/device-topic.ts';
-import type {
-  DisconnectReason,
-  DeviceClient,
-  DeviceMessage,
-  DeviceOrigin,
-  DeviceRef,
-  DeviceSession,
-  NetworkComponent,
-  SessionEvent,
-  Sessions,
-} from '../api/device.ts';
+import type { DisconnectReason, DeviceMessage, DeviceOrigin, DeviceRef, NetworkComponent } from '../api/device.ts';
 import type { AttachedDevice, PortCommand, PortReply } from '../api.ts';
 import type { Products } from '../api/node-products.ts';
 import { refToName } from '../directory/device-name.ts';
 import type { GatewayHost, Relay } from '../directory/gateway-host.ts';
 import type { GatewayCounters } from './gateway-counters.ts';
 import type { ClientCharges } from './client-charges.ts';
+import type { Session, SessionClient, SessionEvent, Sessions } from './session-client.ts';
 
 export interface OnlineDevicesDeps {
   /** This node's side of the device directory. It announces online devices to the cluster, and stores their values. */
@@ -35,9 +26,9 @@ export interface OnlineDevicesDeps {
   readonly sessions: Sessions;
   readonly counters: GatewayCounters;
   /** Sends a command to the device of a session, and resolves with its output. */
-  readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
+  readonly command: (session: Session, command: PortCommand) => Promise<unknown>;
   /** Matches a reply of a device to its pending command. */
-  readonly onReply: (session: DeviceSession, reply: PortReply) => void;
+  readonly onReply: (session: Session, reply: PortReply) => void;
   readonly products: Products | undefined;
   /** Delays reports briefly to batch them. `hurry` flushes those of one client. */
   readonly pace: Pick<SenderPace, 'hurry'>;
@@ -46,7 +37,7 @@ export interface OnlineDevicesDeps {
   /** Called only with the first report of each session, so that later reports have no overhead. */
   readonly onFirstReport: (report: DeviceMessage & { readonly kind: 'report' }) => void;
   /** Called when a session has ended. Its pending commands will get no reply. */
-  readonly onGone: (session: DeviceSession) => void;
+  readonly onGone: (session: Session) => void;
 }
 
 /**
@@ -87,7 +78,7 @@ const lostDevicesMax = 1024;
  * of the node carries. The map is sharded by the session's `epoch`, a sequence number, because resizing one large map
  * would block the event loop.
  */
-const allStates = Array.from({ length: 64 }, () => new WeakMap<DeviceSession, OnlineDevice>());
+const allStates = Array.from({ length: 64 }, () => new WeakMap<Session, OnlineDevice>());
 
 /**
  * Tracks the devices that the clients of one gateway carry. The gateway and its inboxes call it when clients connect,
@@ -103,13 +94,13 @@ const allStates = Array.from({ length: 64 }, () => new WeakMap<DeviceSession, On
  */
 export class OnlineDevices {
   readonly #deps: OnlineDevicesDeps;
-  readonly #clients = new SplitMap<DeviceClient, true>(({ clientId }) => hashText(clientId));
-  readonly #states = new SplitMap<DeviceSession, OnlineDevice>(({ epoch }) => epoch);
+  readonly #clients = new SplitMap<SessionClient, true>(({ clientId }) => hashText(clientId));
+  readonly #states = new SplitMap<Session, OnlineDevice>(({ epoch }) => epoch);
   /** The device (`product/id`) that each client has logged in as through its protocol. */
-  readonly #logins = new WeakMap<DeviceClient, string>();
+  readonly #logins = new WeakMap<SessionClient, string>();
   /** For each client that has disconnected while messages of it were queued, the directory's version at that time. */
-  readonly #endVersions = new WeakMap<DeviceClient, number>();
-  readonly #backlogOrders = new WeakMap<DeviceClient, BacklogOrder>();
+  readonly #endVersions = new WeakMap<SessionClient, number>();
+  readonly #backlogOrders = new WeakMap<SessionClient, BacklogOrder>();
   /** Cleanup functions for the registrations that `start` has made. */
   readonly #cleanups: (() => void)[] = [];
 
@@ -122,7 +113,7 @@ export class OnlineDevices {
   }
 
   /** Registers with the host and the session table. The host uses `relay` for commands to devices without a session. */
-  start(relay: Relay, component: NetworkComponent): void {
+  start(relay?: Relay, component?: NetworkComponent): void {
     const { host, sessions } = this.#deps;
     this.#cleanups.push(
       host.open(relay, component),
@@ -148,7 +139,7 @@ export class OnlineDevices {
   }
 
   /** Registers a client that has connected at the wall time `nowMs`. */
-  add(client: DeviceClient, nowMs: number): void {
+  add(client: SessionClient, nowMs: number): void {
     this.#clients.set(client, true);
     if (client.backlog !== undefined) {
       const startVersion = this.#deps.host.localDevices.versions.next(nowMs);
@@ -164,7 +155,7 @@ export class OnlineDevices {
    * Records that a client has logged in as a device. Kicking that device disconnects the client, even if it carries
    * other devices.
    */
-  onLogin(client: DeviceClient, device: DeviceRef): void {
+  onLogin(client: SessionClient, device: DeviceRef): void {
     this.#logins.set(client, orderKeyOf(device));
   }
 
@@ -172,19 +163,19 @@ export class OnlineDevices {
    * Records that a client has disconnected at the wall time `nowMs`, although messages of it are still queued. If its
    * backlog has not even opened a session, the node may have read it late, so only the start of the connection counts.
    */
-  markEnded(client: DeviceClient, nowMs: number): void {
+  markEnded(client: SessionClient, nowMs: number): void {
     if (this.hasEnded(client)) return;
     const order = this.#backlogOrders.get(client);
     const { versions } = this.#deps.host.localDevices;
     this.#endVersions.set(client, order?.hasHadSession === false ? order.startVersion : versions.next(nowMs));
   }
 
-  hasEnded(client: DeviceClient): boolean {
+  hasEnded(client: SessionClient): boolean {
     return this.#endVersions.has(client);
   }
 
   /** Makes the reports of a client count as newer than those of `session`, whose backlog it waits for. */
-  orderAfter(client: DeviceClient, session: DeviceSession): void {
+  orderAfter(client: SessionClient, session: Session): void {
     const [connection = 0] = this.describeDevice(session, session.client)?.attached.nextOrder(undefined) ?? [];
     const order = this.#backlogOrders.get(client);
     const endVersion = this.#endVersions.get(client);
@@ -193,7 +184,7 @@ export class OnlineDevices {
   }
 
   /** Removes a client that has disconnected, and ends the sessions of its devices. */
-  remove(client: DeviceClient, reason: DisconnectReason | 'kicked'): void {
+  remove(client: SessionClient, reason: DisconnectReason | 'kicked'): void {
     this.#deps.pace.hurry(client.clientId);
     for (const session of this.#deps.sessions.of(client)) this.#close(session, reason);
     this.#clients.delete(client);
@@ -201,7 +192,7 @@ export class OnlineDevices {
   }
 
   /** Kicks the devices of a client whose login was revoked, and disconnects it. */
-  revoke(client: DeviceClient): void {
+  revoke(client: SessionClient): void {
     for (const session of this.#deps.sessions.of(client)) this.#close(session, 'kicked');
     client.close('not-authorized');
   }
@@ -212,7 +203,7 @@ export class OnlineDevices {
    * time. `topic` is that of the message which brought the device online, from which a command topic can be derived
    * later.
    */
-  open(origin: DeviceOrigin, client: DeviceClient, yieldsToOthers = false, topic?: string): DeviceSession | undefined {
+  open(origin: DeviceOrigin, client: SessionClient, yieldsToOthers = false, topic?: string): Session | undefined {
     const { sessions, charges } = this.#deps;
     // A device that reconnects before its old connection has ended needs no extra capacity.
     const hasCapacity = sessions.find(origin.device) !== undefined || charges.hasCapacityForDevice(client);
@@ -228,7 +219,7 @@ export class OnlineDevices {
   }
 
   /** Records that a message of the device has arrived. Attaches the device again if its parent has changed. */
-  onMessage(session: DeviceSession, origin: DeviceOrigin | DeviceMessage): void {
+  onMessage(session: Session, origin: DeviceOrigin | DeviceMessage): void {
     const state = this.find(session);
     const { via } = origin;
     if (state === undefined) return;
@@ -241,12 +232,12 @@ export class OnlineDevices {
   }
 
   /** Ends the session of a device that was reported offline. Its client stays connected. */
-  leave(session: DeviceSession): void {
+  leave(session: Session): void {
     this.#close(session, 'reported');
   }
 
   /** Returns the state of a device, whichever gateway of this node carries it. */
-  find(session: DeviceSession): OnlineDevice | undefined {
+  find(session: Session): OnlineDevice | undefined {
     return this.#states.get(session) ?? allStates[session.epoch % allStates.length]?.get(session);
   }
 
@@ -255,7 +246,7 @@ export class OnlineDevices {
    * after its connection ended. With that session's connection number, it would count as newer than the reports of the
    * device's next connection, so its number is limited to the version at the end.
    */
-  describeDevice(session: DeviceSession, sender: DeviceClient): ReportingDevice | undefined {
+  describeDevice(session: Session, sender: SessionClient): ReportingDevice | undefined {
     return this.#limitOrder(this.find(session), sender);
   }
 
@@ -263,18 +254,18 @@ export class OnlineDevices {
    * Returns the state that a device had before it was taken from `sender`, if that client has ended. The rest of its
    * backlog keeps that connection number, and so is older than the reports of the client that has the device now.
    */
-  describeLostDevice(device: DeviceRef, sender: DeviceClient): ReportingDevice | undefined {
+  describeLostDevice(device: DeviceRef, sender: SessionClient): ReportingDevice | undefined {
     if (!this.hasEnded(sender)) return undefined;
     return this.#limitOrder(this.#backlogOrders.get(sender)?.lostDevices?.get(orderKeyOf(device)), sender);
   }
 
-  #rememberLostDevice({ client }: DeviceSession, state: OnlineDevice | undefined): void {
+  #rememberLostDevice({ client }: Session, state: OnlineDevice | undefined): void {
     const order = this.#backlogOrders.get(client);
     if (order === undefined || state === undefined) return;
     (order.lostDevices ??= new BoundedMap(lostDevicesMax)).set(state.orderKey, state);
   }
 
-  #limitOrder(state: ReportingDevice | undefined, sender: DeviceClient): ReportingDevice | undefined {
+  #limitOrder(state: ReportingDevice | undefined, sender: SessionClient): ReportingDevice | undefined {
     const endVersion = this.#endVersions.get(sender);
     if (state === undefined || endVersion === undefined) return state;
     const attached: ReportingDevice['attached'] = {
@@ -330,11 +321,12 @@ export class OnlineDevices {
     if (!this.#states.delete(event.previous)) return;
     this.#rememberLostDevice(event.previous, state);
     this.#deps.onGone(event.previous);
+    event.previous.client.onDeviceLost?.(event.previous.device, 'taken-over');
     this.#disconnectAfterTakeover(event.previous, state?.hasReported === true);
   }
 
   /** Announces the device to the host, and creates its state. The host calls `drop` to end the session. */
-  #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin, yieldsToOthers = false, topic?: string): void {
+  #attach(session: Session, { via, onlineForMs }: DeviceOrigin, yieldsToOthers = false, topic?: string): void {
     const { device, client } = session;
     const onReply = (reply: PortReply): void => this.#deps.onReply(session, reply);
     const attached = this.#deps.host.attach(device, {
@@ -375,7 +367,7 @@ export class OnlineDevices {
     allStates[session.epoch % allStates.length]?.set(session, state);
   }
 
-  #close(session: DeviceSession, reason: string): void {
+  #close(session: Session, reason: string): void {
     const { sessions, counters, onGone } = this.#deps;
     const state = this.#states.get(session);
     if (!sessions.close(session)) return;
@@ -385,13 +377,14 @@ export class OnlineDevices {
     onGone(session);
     counters[reason === 'moved' ? 'moved' : 'offline'] += 1;
     state?.attached.close(reason);
+    session.client.onDeviceLost?.(session.device, reason);
   }
 
   /**
    * Disconnects a client whose device was taken over by another client. A client of a broker may be a plain subscriber,
    * so it stays connected unless the name is known to be a device.
    */
-  #disconnectAfterTakeover({ client, device }: DeviceSession, hasReported: boolean): void {
+  #disconnectAfterTakeover({ client, device }: Session, hasReported: boolean): void {
     const { isBroker: isShared, host } = this.#deps;
     if (!isShared) {
       this.#disconnect(client, 'taken-over');
@@ -411,7 +404,7 @@ export class OnlineDevices {
    * Disconnects a client that has lost its last device. Returns false, and does nothing, if the client has other
    * devices or is gone.
    */
-  #disconnect(client: DeviceClient, reason: 'taken-over' | 'not-authorized', why?: string): boolean {
+  #disconnect(client: SessionClient, reason: 'taken-over' | 'not-authorized', why?: string): boolean {
     // A pooled client stands for many connectionless senders and always stays open. Closing it only forces a new check
     // of its credentials, so it may still have devices.
     if (client.isPooled !== true) {
@@ -428,7 +421,7 @@ export class OnlineDevices {
  * connection (no `onlineForMs`) and for an external broker (`hasOtherTopics`). A device without a connection fetches
  * its commands itself, so its client does not qualify.
  */
-function mayBeServer({ onlineForMs, hasOtherTopics }: DeviceClient): boolean {
+function mayBeServer({ onlineForMs, hasOtherTopics }: SessionClient): boolean {
   return onlineForMs === undefined || hasOtherTopics === true;
 }
 

@@ -5,22 +5,23 @@ import { serviceOverrides, type DeviceServices, deviceServices } from '../api/de
 import { rolloutHooksOf } from '../api/message-hold.ts';
 import { loadProvisioner } from '../api/provisioning.ts';
 import type { NodeDevices } from '../directory/node-devices.ts';
-import type { GatewayDeps } from '../gateway/device-gateway.ts';
+import type { SessionDeps } from './session-hub.ts';
 import { ServiceRequestHandler } from './service-request-handler.ts';
 
 /**
- * Connects a gateway to the other features of its node: the device directory, the services that devices can call for
- * desired values, files, firmware and provisioning, and the hooks of firmware rollouts. All gateways of a node share
+ * Connects a hub of sessions to the other features of its node: the device directory, the services that devices can call for
+ * desired values, files, firmware and provisioning, and the hooks of firmware rollouts. All hubs of a node share
  * one `services` handler, and thus its request limits.
  */
 export function requestHandlersOf(
   node: HostNode,
   devices: NodeDevices,
-): Required<Pick<GatewayDeps, 'queryDirectory' | 'services' | 'rolloutHooks'>> {
+): Required<Pick<SessionDeps, 'queryDirectory' | 'services' | 'rolloutHooks'>> {
   const host = hostOf(node);
   const create = (): ServiceRequestHandler =>
     new ServiceRequestHandler({
       clock: node.parts.clock,
+      bus: node.bus,
       load: () => loadServices(host),
       loadProvisioner: () => loadProvisioner(node),
       reportDrop: (device, why) => devices.host.reportDrop(device, why),

@@ -8,8 +8,7 @@ export const requestLimits = {
   bytesMax: 32 * 1024 * 1024,
   waitingMax: 20_000,
   /**
-   * Max running and queued requests of one device. Only HTTP and CoAP can have more than one, because a connection
-   * handles its requests sequentially.
+   * Max running and queued requests of one device. A connection handles its built-in requests sequentially.
    */
   perDeviceMax: 8,
   /** Timeout for the wait in the queue, and separately for the work itself. */
@@ -40,14 +39,19 @@ export class RequestLimiter {
    * Runs `work` when there is capacity. `bytes` is the max size of the response. Rejects with `overloaded`,
    * `deadline-exceeded` or the error of `work`.
    */
-  async run<T>(requester: string, bytes: number, work: () => Promise<T>): Promise<T> {
+  async run<T>(
+    requester: string,
+    bytes: number,
+    work: () => Promise<T>,
+    timeoutMs: number = requestLimits.timeoutMs,
+  ): Promise<T> {
     const open = this.#openByRequester.get(requester) ?? 0;
     if (open >= requestLimits.perDeviceMax || this.#waiting.size >= requestLimits.waitingMax) throw tooMany();
     this.#openByRequester.set(requester, open + 1);
     try {
       await this.#acquire(bytes);
       try {
-        return await within(this.#clock, requestLimits.timeoutMs, work());
+        return await within(this.#clock, timeoutMs, work());
       } finally {
         this.#running -= 1;
         this.#bytes -= bytes;

@@ -2,13 +2,18 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { ClusterError, errorText } from '../../../base/errors.ts';
 import { loadOnce } from '../../../base/load-once.ts';
+import { BoundedMap } from '../../../base/collections/bounded-map.ts';
+import { findTenant } from '../../../base/tenant-names.ts';
+import type { BusApi } from '../../../cluster/bus/api.ts';
+import { requestTopic } from '../api/device-topic.ts';
 import type { DeviceServices, FilePart } from '../api/device-services.ts';
-import type { DeviceClient, DeviceRef, DirectoryAnswer } from '../api/device.ts';
+import type { DeviceRef, DirectoryAnswer } from '../api/device.ts';
 import type { DeviceServiceRequest } from '../api/service-requests.ts';
 import { refToName } from '../directory/device-name.ts';
 import type { Provisioner } from '../provisioning/provisioner.ts';
 import { orderKeyOf } from './online-devices.ts';
-import { RequestLimiter } from './request-limiter.ts';
+import { RequestLimiter, requestLimits } from './request-limiter.ts';
+import type { SessionClient } from './session-client.ts';
 
 /** Max bytes of a file in one response. */
 const chunkBytesMax = 256 * 1024;
@@ -25,6 +30,7 @@ const reservedBytesMin = 32 * 1024;
 
 export interface ServiceRequestHandlerDeps {
   readonly clock: Clock;
+  readonly bus: Pick<BusApi, 'request'>;
   /** Loads the services. Called on the first request, so that a node without requests never loads them. */
   readonly load: () => Promise<readonly Partial<DeviceServices>[]>;
   readonly loadProvisioner: () => Promise<Provisioner>;
@@ -36,6 +42,7 @@ type RequestOfKind<Kind> = Extract<DeviceServiceRequest, { readonly kind: Kind }
 /**
  * Serves the requests that devices make to the cluster, after the gateway has authorized them. The kinds of request
  * are:
+ * - `request`: whatever a service of the program computes. It is a request on the bus.
  * - `wanted`: the desired values, which an operator wants the device to have.
  * - `firmware`: the description of the device's pending firmware update.
  * - `attributes`: both of these in one request, for devices that use the ThingsBoard protocol.
@@ -43,12 +50,14 @@ type RequestOfKind<Kind> = Extract<DeviceServiceRequest, { readonly kind: Kind }
  * - `firmware-part`: a chunk of the file of the pending update.
  * - `provision` and `provision-by-key`: a secret of the device's own, in exchange for the shared secret of its product.
  *
- * Other features implement the reads as `DeviceServices`, and this class calls them within size and concurrency limits.
+ * Other features implement the built-in reads as `DeviceServices`, and this class calls them within size and concurrency limits.
  * All gateways of a node share one instance.
  */
 export class ServiceRequestHandler {
   readonly #deps: ServiceRequestHandlerDeps;
   readonly #limiter: RequestLimiter;
+  /** The limiters of requests on the bus, by tenant, so that a slow responder delays no firmware and no other tenant. */
+  readonly #busLimiters = new BoundedMap<string, RequestLimiter>(10_000);
   readonly #load: () => Promise<DeviceServices>;
 
   constructor(deps: ServiceRequestHandlerDeps) {
@@ -64,9 +73,10 @@ export class ServiceRequestHandler {
   async handle(
     device: DeviceRef,
     request: DeviceServiceRequest,
-    client: DeviceClient,
+    client: SessionClient,
     bytesMax: number,
   ): Promise<DirectoryAnswer> {
+    if (request.kind === 'request') return { output: await this.#requestOnBus(device, request) };
     if (request.kind === 'provision') return this.#provision(device, request, client);
     if (request.kind === 'provision-by-key') {
       // ThingsBoard's form of provisioning, in which the request itself contains the product's key and secret. Verify
@@ -91,10 +101,23 @@ export class ServiceRequestHandler {
     };
   }
 
+  async #requestOnBus(
+    device: DeviceRef,
+    { name, input, timeoutMs = requestLimits.timeoutMs, cancel }: RequestOfKind<'request'>,
+  ): Promise<unknown> {
+    const { clock, bus } = this.#deps;
+    const [tenant, key] = [findTenant(device.product) ?? '', orderKeyOf(device)];
+    const limiter = this.#busLimiters.get(tenant) ?? new RequestLimiter(clock);
+    this.#busLimiters.set(tenant, limiter);
+    const send = async (): Promise<unknown> =>
+      (await bus.request(requestTopic(device, name), input, { key, timeoutMs, ...(cancel && { cancel }) })).value;
+    return limiter.run(key, reservedBytesMin, send, timeoutMs);
+  }
+
   async #provision(
     device: DeviceRef,
     { secretName }: RequestOfKind<'provision'>,
-    { pass }: DeviceClient,
+    { pass }: SessionClient,
   ): Promise<DirectoryAnswer> {
     // Only a client that has logged in with the shared secret of its product gets this function from its login.
     const issueSecret = pass?.enrol;

@@ -2,7 +2,8 @@ import { hashText } from '../../../base/hash.ts';
 import { SmallMap } from '../../../base/collections/small-map.ts';
 import { SplitMap } from '../../../base/collections/split-map.ts';
 import { Listeners, type Unlisten } from '../../../base/listeners.ts';
-import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.ts';
+import type { DeviceRef } from '../api/device.ts';
+import type { Session, SessionClient, SessionEvent, Sessions } from './session-client.ts';
 
 export interface SessionTableOptions {
   /**
@@ -25,8 +26,8 @@ export interface SessionTableOptions {
 export class SessionTable implements Sessions {
   readonly #sessionsMax: number;
   readonly #perClientMax: number;
-  readonly #byDevice = new SplitMap<string, DeviceSession>(hashText);
-  readonly #byClient = new SplitMap<DeviceClient, SmallMap<DeviceSession, true>>(({ clientId }) => hashText(clientId));
+  readonly #byDevice = new SplitMap<string, Session>(hashText);
+  readonly #byClient = new SplitMap<SessionClient, SmallMap<Session, true>>(({ clientId }) => hashText(clientId));
   readonly #listeners = new Listeners<SessionEvent>();
   /** The `epoch` of the newest session. It is a sequence number that each new session increments. */
   #lastEpoch = 0;
@@ -34,7 +35,7 @@ export class SessionTable implements Sessions {
    * Caches the last result of `find`. Handling one message looks up its device several times, and each lookup would
    * allocate a key string.
    */
-  #lastFound: DeviceSession | undefined;
+  #lastFound: Session | undefined;
 
   constructor(options: SessionTableOptions = {}) {
     this.#sessionsMax = options.sessionsMax ?? 100_000;
@@ -46,7 +47,7 @@ export class SessionTable implements Sessions {
   }
 
   /** Returns `undefined` if the client or the table is full. */
-  open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined {
+  open(device: DeviceRef, client: SessionClient): Session | undefined {
     const key = deviceKey(device);
     const previous = this.#byDevice.get(key);
     if (previous?.client === client) return previous;
@@ -56,11 +57,11 @@ export class SessionTable implements Sessions {
     }
     if (previous === undefined && this.#byDevice.size >= this.#sessionsMax) return undefined;
     this.#lastEpoch += 1;
-    const session: DeviceSession = { device, client, epoch: this.#lastEpoch };
+    const session: Session = { device, client, epoch: this.#lastEpoch };
     if (previous !== undefined) this.#detach(previous);
     this.#byDevice.set(key, session);
     if (clientSessions === undefined) {
-      this.#byClient.set(client, new SmallMap<DeviceSession, true>().set(session, true));
+      this.#byClient.set(client, new SmallMap<Session, true>().set(session, true));
     } else clientSessions.set(session, true);
     this.#listeners.tell(
       previous === undefined ? { kind: 'opened', session } : { kind: 'replaced', session, previous },
@@ -68,19 +69,19 @@ export class SessionTable implements Sessions {
     return session;
   }
 
-  hasRoom(client: DeviceClient): boolean {
+  hasRoom(client: SessionClient): boolean {
     const sessionCount = this.#byClient.get(client)?.size ?? 0;
     return sessionCount < (client.devicesMax ?? this.#perClientMax) && this.#byDevice.size < this.#sessionsMax;
   }
 
-  find(device: DeviceRef): DeviceSession | undefined {
+  find(device: DeviceRef): Session | undefined {
     const last = this.#lastFound;
     if (last?.device.id === device.id && last.device.product === device.product) return last;
     this.#lastFound = this.#byDevice.get(deviceKey(device));
     return this.#lastFound;
   }
 
-  close(session: DeviceSession): boolean {
+  close(session: Session): boolean {
     const key = deviceKey(session.device);
     if (this.#byDevice.get(key) !== session) return false;
     this.#byDevice.delete(key);
@@ -89,11 +90,11 @@ export class SessionTable implements Sessions {
     return true;
   }
 
-  of(client: DeviceClient): readonly DeviceSession[] {
+  of(client: SessionClient): readonly Session[] {
     return [...(this.#byClient.get(client)?.keys() ?? [])];
   }
 
-  all(): readonly DeviceSession[] {
+  all(): readonly Session[] {
     return [...this.#byDevice.values()];
   }
 
@@ -101,7 +102,7 @@ export class SessionTable implements Sessions {
     return this.#listeners.add(listener);
   }
 
-  #detach(session: DeviceSession): void {
+  #detach(session: Session): void {
     this.#lastFound = undefined;
     const clientSessions = this.#byClient.get(session.client);
     clientSessions?.delete(session);

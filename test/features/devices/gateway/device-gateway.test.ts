@@ -98,7 +98,7 @@ describe('a device gateway', () => {
       undefined,
       null,
       {},
-      Promise.resolve({ kind: 'report' }),
+      [Promise.resolve({ kind: 'report' })],
       { kind: 'report', device: { product: '', id: 'b1' }, properties: {} },
       { kind: 'report', device: { product: 'boiler', id: 'b1' } },
       { kind: 'other', device: { product: 'boiler', id: 'b1' } },

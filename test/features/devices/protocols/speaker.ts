@@ -40,6 +40,7 @@ export async function speak(
     const payload = Buffer.from(typeof value === 'string' ? value : JSON.stringify(value), encoding);
     const decoded = protocol.decode({ topic, payload, qos: 0, headers: {}, isRetained }, client);
     payload.fill(0);
+    if (decoded instanceof Promise) throw new Error('a built-in protocol decodes synchronously');
     return showAll(decoded);
   };
   const command = (device: string, name: string, input?: unknown, via?: DeviceRef): string[] => {

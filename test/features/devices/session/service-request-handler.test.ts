@@ -18,6 +18,7 @@ describe('the requests of a device', () => {
     const simulator = new Simulator({ seed: 1 });
     const handler = new ServiceRequestHandler({
       clock: simulator,
+      bus: { request: () => assert.fail('no service is asked') },
       load: () => extension.load().then(() => [services]),
       loadProvisioner: () => assert.fail('no device is provisioned'),
       reportDrop: (_device, why) => assert.fail(why),

@@ -3,6 +3,7 @@ import { ClusterError, readField } from '../../../../base/errors.ts';
 import { topicSegment } from '../../../../base/topic.ts';
 import type { BusApi } from '../../../../cluster/bus/api.ts';
 import type {
+  Decoded,
   DeviceClient,
   DeviceClientHandlers,
   DeviceProtocol,
@@ -63,18 +64,31 @@ export function createSharedRoute(
     );
     return delivery.missing.length > 0 || delivery.dropped > 0 ? 'retry' : 'taken';
   };
+  const route = (message: TransportMessage, preview: Decoded): MessageOutcome | Promise<MessageOutcome> => {
+    // An item that waits for a directory query names its device in that query (`needs`).
+    const origin = [preview]
+      .flat()
+      .map((one) => ('needs' in one ? one.needs : one))
+      .find((one) => 'device' in one);
+    if (origin === undefined) return gateway.onMessage(message);
+    const { product, id } = ('via' in origin ? origin.via : undefined) ?? origin.device;
+    return forward(message, `${product}/${id}`).catch(() => 'retry');
+  };
+  /** Keeps the order of messages whose protocol decodes asynchronously. */
+  let lastPreview: Promise<unknown> | undefined;
   return {
     ...gateway,
     onMessage: (message) => {
-      // Find the first decoded item that names a device. An item that waits for a directory query names it in that
-      // query (`needs`). `isPreview` keeps the protocol from treating the real decoding, which follows, as a duplicate.
-      const origin = [protocol.decode({ ...message, isPreview: true }, client)]
-        .flat()
-        .map((one) => ('needs' in one ? one.needs : one))
-        .find((one) => 'device' in one);
-      if (origin === undefined) return gateway.onMessage(message);
-      const { product, id } = ('via' in origin ? origin.via : undefined) ?? origin.device;
-      return forward(message, `${product}/${id}`).catch(() => 'retry');
+      // `isPreview` keeps the protocol from treating the real decoding, which follows, as a duplicate.
+      const preview = protocol.decode({ ...message, isPreview: true }, client);
+      if (!(preview instanceof Promise) && lastPreview === undefined) return route(message, preview);
+      const cloned = { ...message, payload: Uint8Array.from(message.payload) };
+      // The object keeps the next message from waiting for the outcome of this one.
+      const routed = Promise.all([Promise.resolve(preview).catch(() => undefined), lastPreview])
+        .then(([decoded]) => ({ outcome: decoded === undefined ? 'retry' : route(cloned, decoded) }) as const)
+        .finally(() => void (lastPreview = lastPreview === routed ? undefined : lastPreview));
+      lastPreview = routed;
+      return routed.then(({ outcome }) => outcome);
     },
     onClosed: (end) => {
       subscription.stop();

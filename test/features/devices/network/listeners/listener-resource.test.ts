@@ -87,7 +87,7 @@ describe('a listener', function suite() {
       [() => ({ device: 'd', temperature: 1 }), /put values into properties/],
       [() => ({ properties: {} }), /names no device/],
       [() => ({ device: Number.NaN }), /integer/],
-      [() => Promise.reject(new Error('late')), /must not be async/],
+      [() => [Promise.reject(new Error('late'))], /make it async/],
     ] as const) {
       const decoded = defineDeviceProtocol({ decode } as never).decode(
         { topic: '', payload: Buffer.of(), qos: 0, headers: {} },

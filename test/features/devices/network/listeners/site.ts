@@ -180,8 +180,7 @@ function toAddress(text: string): Address {
 async function loadModules(): Promise<void> {
   await import('../../../../../src/features/devices/gateway/device-gateway.ts');
   await import('../../../../../src/features/devices/gateway/json-protocol.ts');
-  await import('../../../../../src/features/devices/session/request-handlers.ts');
-  await import('../../../../../src/features/devices/session/session-table.ts');
+  await import('../../../../../src/features/devices/session/load-session-deps.ts');
   await import('../../../../../src/features/devices/listeners/listener-resource.ts');
   await import('../../../../../src/features/devices/network/http/http-service.ts');
   await import('../../../../../src/features/devices/network/http/websocket-service.ts');
