@@ -84,7 +84,8 @@ export type { Explanation } from './cluster/bus/explain.ts';
 export type { BusHooks } from './cluster/bus/hooks.ts';
 export type { BusLinkInfo } from './cluster/bus/link-info.ts';
 export type { BusObservable } from './cluster/bus/observe.ts';
-export type { EventSource, PublishFromOptions, PublishFromReport } from './cluster/bus/publish-from.ts';
+export type { PublishFromOptions } from './cluster/bus/method-fields.ts';
+export type { EventSource, PublishFromReport } from './cluster/bus/publish-from.ts';
 export { decodeWith } from './cluster/bus/schema.ts';
 
 // Errors

@@ -35,8 +35,13 @@ app.get<{ Params: { item: string } }>('/prices/:item', async ({ params }, reply)
 
 app.post<{ Params: { item: string } }>('/orders/:item', async ({ params }, reply) => {
   const topic = `/order/${topicSegment(params.item)}`;
-  const { missing } = await node.bus.publishConfirmed(topic, {}, { level: 'handled' });
-  return reply.code(missing.length === 0 ? 204 : 503).send();
+  try {
+    await node.bus.publishConfirmed(topic, {});
+    return await reply.code(204).send();
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error;
+    return reply.code(503).send({ error: error.code });
+  }
 });
 
 app.get('/metrics', (_request, reply) => reply.type('text/plain; version=0.0.4').send(node.metricsText()));

@@ -59,9 +59,11 @@ export const heapTable = {
   // Decoded records that the readers of streams hold.
   streamReaders: { share: 1 / 8, group: 'burst' },
 
-  // Group `each`: memory that exists once per history, rule, consumer, edge or tenant, so the sum depends on the
+  // Group `each`: memory that exists once per bus, history, rule, consumer, edge or tenant, so the sum depends on the
   // installation.
   //
+  // Events that wait for the handlers of one bus. The queue of one subscription takes at most half of it.
+  queuedEvents: { share: 1 / 4, bytesMax: 512 * mebibyte, group: 'each' },
   // The device names of a history, which is a store for the readings of devices.
   historyNames: { share: 1 / 8, bytesMin: 8 * mebibyte, bytesMax: 1024 * mebibyte, group: 'each' },
   // Unflushed readings can take twice this limit while a flush is in progress.

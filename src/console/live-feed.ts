@@ -5,7 +5,8 @@ import { errorText } from '../base/errors.ts';
 import { toJson } from '../base/plain-json.ts';
 import { every } from '../base/time/every.ts';
 import { jsonToMessage, toMessage } from '../host/operations/live.ts';
-import type { BusApi, BusEvent } from '../cluster/bus/api.ts';
+import type { BusApi, BusEvent, SubscribeOptions } from '../cluster/bus/api.ts';
+import { onlyWatches } from '../cluster/bus/subscribe-options.ts';
 import type { Caller } from '../node/logins/caller.ts';
 import type { ClusterSample } from './cluster-sample.ts';
 import { ValueJsonCache, type JsonAffixes } from './value-json-cache.ts';
@@ -73,7 +74,7 @@ export class LiveFeed {
   run(gone: CancelToken): Promise<void> {
     const { topics, sample } = this.#request;
     if (topics.length > 0) {
-      const subscription = this.#parts.bus.subscribe(topics, (event) => this.#onEvent(event));
+      const subscription = this.#parts.bus.subscribe(topics, (event) => this.#onEvent(event), tapOptions);
       this.#cleanups.push(() => subscription.stop());
     }
     this.#repeat(1000, () => this.#resetRateWindow());
@@ -133,3 +134,5 @@ export class LiveFeed {
     this.#cleanups.push(every(this.#parts.clock, periodMs, run));
   }
 }
+
+const tapOptions: SubscribeOptions & { readonly [onlyWatches]: true } = { [onlyWatches]: true };

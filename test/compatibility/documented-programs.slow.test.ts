@@ -18,6 +18,7 @@ import { buildRelease, linkPackages, needRelease, previousRelease, todayFolder }
  */
 const exceptions: Readonly<Record<string, string>> = {
   'docs/guide/console.md:210': 'createConsole',
+  'docs/guide/events.md:182': 'publishConfirmed',
   'docs/guide/streams.md:187': 'copies',
   'examples/demo/observer.ts': 'storage',
 };

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import { readField } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/index.ts';
+import { recoverReport } from '../../src/cluster/bus/unconfirmed.ts';
 import { eventually } from '../integration/process-fixture.ts';
 import { findDifferences } from './differences.ts';
 import { needRelease, previousRelease } from './previous-release.ts';
@@ -69,7 +70,7 @@ describe(`${previousRelease.version} and the current version`, function mixedClu
       it('carry events and calls', async () => {
         for (const [from, to] of bothWays()) {
           const event = firstValueFrom(to.bus.observe(`/to/${to.name}`));
-          const publish = () => from.bus.publishConfirmed(`/to/${to.name}`, { n: 1 }, handled);
+          const publish = () => from.bus.publishConfirmed(`/to/${to.name}`, { n: 1 }, handled).catch(recoverReport);
           await eventually('the event is confirmed', async () => (await publish()).confirmed.includes(to.name));
           assert.deepEqual((await event).value, { n: 1 });
           const define = ({ defineService, call }: Product) =>

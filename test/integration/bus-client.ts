@@ -128,6 +128,9 @@ export class BusProcess {
         void ask('update', { patterns: next });
       },
       stop: () => void ask('stop-subscription', {}),
+      [Symbol.asyncDispose]: async () => {
+        await ask('stop-subscription', {});
+      },
     };
   }
 

@@ -152,7 +152,7 @@ const say = (line: string): void => {
 };
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 // The local profile removes a silent node after about 5 s. A busy machine needs longer to fill the window for it.
-const node = createNode({ name: '${name}', label: '${label}', profile: wan(), host: '127.0.0.1', port: 0, seeds: ${JSON.stringify(seeds)}, drainMs: 500 });
+const node = createNode({ bus: { windowMax: '8MiB' }, name: '${name}', label: '${label}', profile: wan(), host: '127.0.0.1', port: 0, seeds: ${JSON.stringify(seeds)}, drainMs: 500 });
 await node.start();
 say('up at ' + node.address);
 process.on('SIGTERM', () => void node.stop().then(() => process.exit(0)));

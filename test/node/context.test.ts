@@ -21,6 +21,7 @@ import {
   withOverflow,
 } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../src/cluster/bus/unconfirmed.ts';
 
 const outer = defineService('outer', { version: '1.0.0', methods: { run: call<void, unknown>() } });
 const inner = defineService('inner', { version: '1.0.0', methods: { run: call<void, unknown>() } });
@@ -228,7 +229,9 @@ describe('the context', () => {
     one.bus.publish('/a', 'good');
     await cluster.pass(100);
     assert.deepEqual(faults, [['handler', 'own', '/a']]);
-    const { missing } = await cluster.settle(one.bus.publishConfirmed('/a', 'bad', { level: 'handled' }));
+    const { missing } = await cluster.settle(
+      one.bus.publishConfirmed('/a', 'bad', { level: 'handled' }).catch(recoverReport),
+    );
     assert.deepEqual(
       missing.map(({ why }) => why),
       ['handler-failed'],

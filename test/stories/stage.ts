@@ -3,6 +3,7 @@ import { ClusterError } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/node/cluster-node.ts';
 import { type CurrentGroupStrategy, groupStrategies } from '../../src/cluster/bus/api.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../src/cluster/bus/unconfirmed.ts';
 
 /**
  * Plays a story over whole simulated nodes: each line that begins with `>` is a command, what happens because of it follows it. Other lines are
@@ -85,7 +86,7 @@ export class Stage {
     const [min = 0, max = min] = versions.split('..').map(Number);
     const wireVersions = versions === '' ? undefined : { min, max };
     try {
-      await this.#cluster.settle(this.#cluster.start(name, {}, wireVersions), 30_000);
+      await this.#cluster.settle(this.#cluster.start(name, { bus: { windowEventsMax: 16_384 } }, wireVersions), 30_000);
       return [];
     } catch (error) {
       return [`refused: ${ClusterError.from(error, 'internal').code}`];
@@ -143,7 +144,9 @@ export class Stage {
   }
 
   async #confirm(name: string, topic: string, value: string): Promise<readonly string[]> {
-    const confirmed = this.#node(name).bus.publishConfirmed(topic, value, { level: 'handled', timeoutMs: 20_000 });
+    const confirmed = this.#node(name)
+      .bus.publishConfirmed(topic, value, { level: 'handled', timeoutMs: 20_000 })
+      .catch(recoverReport);
     const report = await this.#cluster.settle(confirmed, 30_000);
     const missing = report.missing.map(({ node, why }) => `${node} (${why})`).join(' ');
     return [

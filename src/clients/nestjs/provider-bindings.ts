@@ -1,11 +1,8 @@
-import { types } from 'node:util';
 import type { DiscoveryService, HttpAdapterHost } from '@nestjs/core';
-import type { SubscribeOptions } from '../../cluster/bus/api.ts';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { FeatureHost } from '../../host/feature.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
-import { burstQueueMax } from './burst-queue.ts';
 import { type Binding, bindingsOf } from './decorators.ts';
 import type { Enhancers, Handler, Target } from './enhancers.ts';
 import { OpenRequests } from './open-requests.ts';
@@ -112,21 +109,9 @@ export class ProviderBindings {
     }
     const target = toTarget(binding.method, binding.kind === 'subscribe' ? 'event' : 'request');
     const handler = this.#enhancers.wrap(target);
-    const options = this.#needsLargerQueue(target, binding.options)
-      ? { ...binding.options, queueMax: burstQueueMax }
-      : binding.options;
+    const { options } = binding;
     if (binding.event === undefined) bus[binding.kind](binding.patterns, handler, options);
     else binding.event.subscribe(bus, handler, options);
-  }
-
-  /**
-   * True if a subscription needs a larger queue than the default. Events never queue for a synchronous method, so its
-   * program has no reason to configure a queue. But NestJS runs enhancers (guards, pipes and so on) asynchronously, so
-   * with them a burst of events does queue.
-   */
-  #needsLargerQueue(target: Target, { overflow, queueMax }: SubscribeOptions): boolean {
-    const expectsQueueing = overflow !== undefined || queueMax !== undefined || types.isAsyncFunction(target.method);
-    return target.form === 'event' && !expectsQueueing && this.#enhancers.isEnhanced(target);
   }
 }
 

@@ -1,6 +1,5 @@
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
 import { defer, firstValueFrom } from 'rxjs';
-import { ClusterError } from '../../base/errors.ts';
 import { utf8Length } from '../../base/text.ts';
 import { endsInTime } from '../../base/time/waiting.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
@@ -72,12 +71,9 @@ export class ScalebusClient extends ClientProxy {
     return this.#emits.run(topic, utf8Length(json ?? ''), () => this.#deliver(topic, json));
   }
 
-  async #deliver(topic: string, json: string | undefined): Promise<unknown> {
+  #deliver(topic: string, json: string | undefined): Promise<unknown> {
     const value: unknown = json === undefined ? undefined : JSON.parse(json);
-    const report = await this.#node.bus.publishConfirmed(topic, value, { level: 'delivered' });
-    // `missing` lists the subscribing nodes that have not confirmed the delivery.
-    if (report.missing.length === 0) return report;
-    const nodes = report.missing.map(({ node, why }) => `${node} (${why})`).join(', ');
-    throw new ClusterError('unavailable', `${topic} may not have reached ${nodes}`, { details: report, ran: true });
+    // `emit` of NestJS does not wait for handlers, and needs no subscriber.
+    return this.#node.bus.publishConfirmed(topic, value, { level: 'delivered', timeoutMs: 5000 });
   }
 }

@@ -5,7 +5,6 @@ import { withOverflow } from '../../cluster/rpc/sources.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.ts';
-import { burstQueueMax } from './burst-queue.ts';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.ts';
 
 /** Options of `ScalebusServer`. */
@@ -23,7 +22,7 @@ export interface ScalebusServerOptions {
   /**
    * Maximum number of events that wait for the handler of one pattern, from 1 to 10,000,000. Beyond it, the oldest are
    * dropped and the node logs a warning.
-   * @defaultValue 100000
+   * @defaultValue as many as fit into the memory of the queue
    */
   readonly queueMax?: number;
 }
@@ -81,7 +80,7 @@ export class ScalebusServer extends Server implements CustomTransportStrategy {
   }
 
   #subscribe(pattern: string, handler: MessageHandler): void {
-    const { node, group, concurrencyMax = defaultConcurrencyMax, queueMax = burstQueueMax } = this.#options;
+    const { node, group, concurrencyMax = defaultConcurrencyMax, queueMax } = this.#options;
     const topic = patternToTopic(pattern);
     // Each pattern has its own group, so that two handlers with overlapping patterns both get an event.
     const groupName = `${group}.${patternToContract(pattern).name}`;

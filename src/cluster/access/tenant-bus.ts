@@ -116,5 +116,6 @@ function toOwnSubscription(tenant: string, subscription: BusSubscription): BusSu
     ready: (options) => subscription.ready(options),
     update: (patterns, only) => subscription.update(toClusterPatterns(tenant, patterns), only),
     stop: () => subscription.stop(),
+    [Symbol.asyncDispose]: () => subscription[Symbol.asyncDispose](),
   };
 }

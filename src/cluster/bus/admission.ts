@@ -47,7 +47,7 @@ export class Admission {
    * nothing, if it is not allowed.
    */
   admit(action: AdmissionAction, patterns: string | readonly string[], options: SubscribeOptions): Admitted {
-    let resolved = resolveSubscribeOptions(options);
+    let resolved = resolveSubscribeOptions(options, action);
     // The hook may change a topic, and with it the partition, so the publisher cannot know which one wants the event.
     if (resolved.partition !== undefined && this.#deps.hooks.onDeliver !== undefined) {
       resolved = { ...resolved, partition: undefined };

@@ -9,6 +9,29 @@
 import type { CancelToken } from '../../base/cancel.ts';
 import type { ClusterError } from '../../base/errors.ts';
 import type { Tracing } from '../../io/metrics/tracing.ts';
+import type {
+  ConfirmOptions,
+  OnlyValues,
+  PublishOptions,
+  ReadyOptions,
+  RequestManyOptions,
+  RequestOptions,
+  SubscribeOptions,
+} from './method-fields.ts';
+
+export { type CurrentGroupStrategy, groupStrategies, type GroupStrategy, strategyAliases } from './group-strategies.ts';
+export type {
+  ConfirmLevel,
+  ConfirmOptions,
+  Gap,
+  OnlyValues,
+  OverflowPolicy,
+  PublishOptions,
+  ReadyOptions,
+  RequestManyOptions,
+  RequestOptions,
+  SubscribeOptions,
+} from './method-fields.ts';
 
 /**
  * The event bus as device gateways, rules and tools such as the command line see it. The public `EventBus` adds the
@@ -29,8 +52,9 @@ export interface BusApi {
   /** Publishes to every subscription that at least one topic of the pattern would reach. */
   broadcast(pattern: string, value: unknown, options?: PublishOptions): Receipt;
   /**
-   * Publishes and waits for confirmation. Rejects only for mistakes of the caller; the report names the nodes that did
-   * not confirm.
+   * Publishes, and resolves when all subscribers have handled the event, or have reached a weaker `level`. Otherwise it
+   * rejects with `no-responders`, `handler-failed`, `unavailable`, `link-lost` or `deadline-exceeded`, and the error has
+   * the `ConfirmReport` as its `details`. Taps, and subscriptions that name a lossy `overflow`, are not waited for.
    */
   publishConfirmed(topic: string, value: unknown, options?: ConfirmOptions): Promise<ConfirmReport>;
   /**
@@ -49,7 +73,7 @@ export interface BusApi {
    */
   request(topic: string, value: unknown, options?: RequestOptions): Promise<BusEvent>;
   /**
-   * Sends a request to all responders and yields the responses as they arrive. Ends at `answersMax`, after `stallMs`
+   * Sends a request to all responders and yields the responses as they arrive. Ends at `answersMax`, after `stall`
    * without a response, or when all responders are done.
    */
   requestMany(topic: string, value: unknown, options?: RequestManyOptions): AsyncIterable<BusEvent>;
@@ -87,41 +111,6 @@ export interface RespondContext {
   readonly cancel: CancelToken;
 }
 
-/** Options of `publish`. */
-export interface PublishOptions {
-  /**
-   * In a group with the strategy `by-key`, events with the same key go to the same member, in order. At most 8192
-   * bytes.
-   */
-  readonly key?: string;
-  /**
-   * Strings that travel with the event. At most 64, and 8192 bytes of names and values together. Local subscriptions
-   * get this object, so do not change it.
-   */
-  readonly headers?: Readonly<Record<string, string>>;
-  /**
-   * Time to live: the event is dropped if it waits longer than this in the queue of a subscription. Time in transit to
-   * another node does not count. From 0 to 2^31 - 1. @defaultValue no limit
-   */
-  readonly ttlMs?: number;
-  /** Groups that do not get the event, such as those that had it in another cluster already. */
-  readonly exceptGroups?: readonly string[];
-}
-
-/**
- * What a confirmation means: the operating system accepted the bytes, the node received the event, or its handlers are
- * done.
- */
-export type ConfirmLevel = 'written' | 'delivered' | 'handled';
-
-/** Options of `publishConfirmed`. */
-export interface ConfirmOptions extends PublishOptions {
-  /** What a node must have done to confirm. @defaultValue 'delivered' */
-  readonly level?: ConfirmLevel;
-  /** How long to wait for confirmations, in milliseconds. @defaultValue 5000 */
-  readonly timeoutMs?: number;
-}
-
 /** Who gets the event, as far as the publisher knows when `publish` returns. */
 export interface Receipt {
   /** Number of subscriptions on this node that received the event. */
@@ -134,13 +123,13 @@ export interface Receipt {
   readonly dropped: number;
 }
 
-/** The result of a confirmed publish. */
+/** The result of a confirmed publish, or the `details` of its error. */
 export interface ConfirmReport extends Receipt {
   /** The nodes that have confirmed. */
   readonly confirmed: readonly string[];
   /**
-   * Nodes that did not confirm in time, and why. Such a node may still have received the event, and if `resent` is
-   * true, even twice.
+   * Nodes that did not confirm in time, and why. It is empty unless the call rejects. Such a node may still have received
+   * the event, and if `resent` is true, even twice.
    */
   readonly missing: readonly {
     readonly node: string;
@@ -155,100 +144,8 @@ export interface ConfirmReport extends Receipt {
   readonly resent: boolean;
 }
 
-/**
- * All strategies that choose the member of a group for an event. The index in this list is the code on the wire: add
- * new ones at the end.
- */
-export const groupStrategies = ['random', 'local-first', 'oldest', 'by-key', 'least-pending'] as const;
-
-/** A strategy under its current name. */
-export type CurrentGroupStrategy = (typeof groupStrategies)[number];
-
-/** Other names of strategies, which are mapped when a subscription is created. */
-export const strategyAliases = { hashed: 'by-key', 'least-in-flight': 'least-pending' } as const;
-
-/**
- * Which member of a group gets an event. `hashed` and `least-in-flight` are other names of `by-key` and `least-pending`.
- */
-export type GroupStrategy = CurrentGroupStrategy | keyof typeof strategyAliases;
-
-/**
- * What happens to an event when the queue of a subscription is full. `block` slows down a source that can wait. On one
- * node, either all members of a group use `block` or none does.
- */
-export type OverflowPolicy = 'block' | 'drop-oldest' | 'drop-newest' | 'latest' | 'error';
-
-/** Options of `subscribe`. */
-export interface SubscribeOptions {
-  /** Name of the subscription in `explain`, metrics and logs. At most 128 characters. @defaultValue a number */
-  readonly id?: string;
-  /** Whether to get events that this node publishes. @defaultValue true */
-  readonly local?: boolean;
-  /** Whether to get events that other nodes publish. @defaultValue true */
-  readonly broker?: boolean;
-  /** Makes the subscription a member of a group: each event goes to one member in the whole cluster. */
-  readonly group?: {
-    /** Subscriptions with the same name share the events. */
-    readonly name: string;
-    /** Chooses the member that gets an event. */
-    readonly strategy: GroupStrategy;
-  };
-  /**
-   * Order of the handlers on one node: smaller numbers first. Handlers of one priority finish before the next priority
-   * begins. @defaultValue 0
-   */
-  readonly priority?: number;
-  /** Maximum number of events that the handler works on concurrently. @defaultValue 256 */
-  readonly concurrencyMax?: number;
-  /**
-   * Maximum number of events that wait for the handler; `overflow` decides about the next one. From 1 to 10,000,000. @defaultValue
-   * 1024
-   */
-  readonly queueMax?: number;
-  /** What to do when the queue is full. @defaultValue 'drop-oldest' */
-  readonly overflow?: OverflowPolicy;
-  /**
-   * Delivers only events whose captured segment is in this set. One subscription with a large set costs less than many
-   * subscriptions.
-   */
-  readonly only?: OnlyValues;
-  /** Checks or converts each value before the handler gets it. If it throws, the event is dropped and counted. */
-  readonly decode?: (value: unknown) => unknown;
-  /**
-   * Measures every n-th event: how long it waited and how long the handler took; see `SubscriptionStats.timing`. 0
-   * measures nothing. @defaultValue 0
-   */
-  readonly measureEvery?: number;
-  /** Called when events from a publisher were lost on the way to this node. */
-  readonly onGap?: (gap: Gap) => void;
-  /** Called when this subscription dropped events because its queue was full. */
-  readonly onDropped?: (count: number) => void;
-}
-
-/**
- * Limits patterns to a set of values of one captured segment. Every pattern MUST capture that segment, with no `**`
- * before it.
- */
-export interface OnlyValues {
-  /** The name of the captured segment. */
-  readonly capture: string;
-  /** An event is delivered only if that segment has one of these values. */
-  readonly values: ReadonlySet<string>;
-}
-
-/** Events for this node that never arrived. `to` is `undefined` when their number is unknown. */
-export interface Gap {
-  /** The publishing node. */
-  readonly node: string;
-  /** Identifies one run of that node. It is higher after each restart. */
-  readonly epoch: number;
-  /** Sequence number of the first missing event. */
-  readonly from: number;
-  readonly to: number | undefined;
-}
-
-/** A running subscription. */
-export interface BusSubscription {
+/** A running subscription or responder. */
+export interface BusSubscription extends AsyncDisposable {
   readonly id: string;
   readonly stats: SubscriptionStats;
   /**
@@ -256,12 +153,7 @@ export interface BusSubscription {
    * `deadline-exceeded`. A member without a link is waited for no longer than one second: it learns of the subscription
    * when its link is up.
    */
-  ready(options?: {
-    /** Who must know the subscription: this node, or every live peer. */
-    readonly scope?: 'local' | 'cluster';
-    /** Maximum time to wait, in milliseconds. */
-    readonly timeoutMs?: number;
-  }): Promise<void>;
+  ready(options?: ReadyOptions): Promise<void>;
   /** Grows by one with each `update`. */
   readonly revision: number;
   /**
@@ -272,6 +164,11 @@ export interface BusSubscription {
   update(patterns: string | readonly string[], only?: OnlyValues): void;
   /** Ends the subscription: no handler is called after this returns. A second call does nothing. */
   stop(): void;
+  /**
+   * Like `stop`, and then waits for the handlers that are running. Rejects with `deadline-exceeded` if they need more than
+   * 30 seconds.
+   */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** Lets a sender that publishes repeatedly on a topic skip the bus while the topic has no subscribers. */
@@ -345,22 +242,6 @@ export interface SubscriptionTiming {
   /** Time until the handler returned, or its promise settled. */
   readonly handlerMsMean: number;
   readonly handlerMsMax: number;
-}
-
-/** Options of `request`. */
-export interface RequestOptions extends PublishOptions {
-  /** How long to wait for a response, in milliseconds. @defaultValue 10000 */
-  readonly timeoutMs?: number;
-  /** Cancels the request. */
-  readonly cancel?: CancelToken;
-}
-
-/** Options of `requestMany`. */
-export interface RequestManyOptions extends RequestOptions {
-  /** Ends the request after this many responses. @defaultValue no limit */
-  readonly answersMax?: number;
-  /** Ends the request when no response has arrived for this long, in milliseconds. @defaultValue no limit */
-  readonly stallMs?: number;
 }
 
 /**

@@ -14,9 +14,17 @@ export class Barrier {
   #invalidEventCount = 0;
   /** True if a hold failed because its event was dropped, so the same event may succeed later. */
   hasDropped = false;
+  /** True once the event was offered to a subscription other than a tap. */
+  hasSubscriber = false;
+  /** True if the publisher limits the number of its unconfirmed events, so that no `queueMax` need apply to them. */
+  readonly isPaced: boolean;
   /** The first waiting callback. Most barriers have only one, and so need no array. */
   #firstCallback: (() => void) | undefined;
   #otherCallbacks: (() => void)[] | undefined;
+
+  constructor(isPaced = false) {
+    this.isPaced = isPaced;
+  }
 
   get isOpen(): boolean {
     return this.#pendingHolds === 0;
@@ -40,6 +48,23 @@ export class Barrier {
 
   hold(): void {
     this.#pendingHolds += 1;
+  }
+
+  /** Adds a hold that ends when `other` opens, with its result. */
+  include(other: Barrier): void {
+    this.hold();
+    other.whenOpen(() => {
+      this.hasSubscriber ||= other.hasSubscriber;
+      if (other.hasDropped) this.failAsDropped();
+      else if (other.isFinal) this.failAsInvalid();
+      else this.settle(other.failed === 0);
+    });
+  }
+
+  /** Records that a subscription will never be offered the event. */
+  addDrop(): void {
+    this.hold();
+    this.failAsDropped();
   }
 
   /** Releases one hold. Releasing the last one runs the waiting callbacks, in order. */

@@ -1,16 +1,17 @@
 import type { Observable } from 'rxjs';
 import { filter as filterItems } from 'rxjs/internal/operators/filter';
-import { must } from '../../base/assert.ts';
+import { onAbort } from '../../base/abort-listener.ts';
 import { thrownToFields } from '../../base/handler-bugs.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { LimitedLog } from '../../base/limited-log.ts';
 import { Listeners, type Unlisten } from '../../base/listeners.ts';
 import { silentLogger } from '../../base/logger.ts';
-import { checkFunction, checkNumber, checkOptionNames } from '../../base/option-checks.ts';
+import { checkFunction } from '../../base/option-checks.ts';
 import { isThenable } from '../../base/thenable.ts';
 import { TimerWheel } from '../../base/time/timer-wheel.ts';
 import { drawUnit } from '../../base/random.ts';
 import { WarningLog } from '../../base/warning-log.ts';
+import { readHeapLimit } from '../../io/nodejs/read-heap.ts';
 import type {
   BusEvent,
   BusFault,
@@ -22,19 +23,20 @@ import type {
   OnlyValues,
   PublishOptions,
   Receipt,
+  RequestManyOptions,
+  RequestOptions,
   SubscribeOptions,
 } from './api.ts';
 import { Admission } from './admission.ts';
 import { Audience } from './audience.ts';
 import { withoutMeta } from '../rpc/context-meta.ts';
 import type { NodeContexts } from '../rpc/node-contexts.ts';
+import { noteFailedRequest } from '../rpc/server-errors.ts';
 import { aroundDelivery, type BusBypass, type SinkOptions } from './bypass.ts';
-import { type ConfirmDeps, publishConfirmed } from './confirm.ts';
+import { type ConfirmDeps, publishConfirmed, startConfirmation } from './confirm.ts';
 import { createBypass } from './create-bypass.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type {
-  BusRequestManyOptions,
-  BusRequestOptions,
   BusRespondHandler,
   EventBus,
   EventBusDeps,
@@ -49,17 +51,22 @@ import { type AccessRequest, type BusHooks, hookHandler, isAllowedBy } from './h
 import { HandlerMeter } from './handler-meter.ts';
 import type { BusLinkInfo } from './link-info.ts';
 import { LocalDelivery } from './local-delivery.ts';
+import {
+  confirmOptions,
+  type PublishFromOptions,
+  publishFromOptions,
+  publishOptions,
+  requestManyOptions,
+  requestOptions,
+  type TapOptions,
+  tapOptions,
+} from './method-fields.ts';
 import { createObservable, type BusObservable } from './observe.ts';
 import type { Outlet } from './outlet.ts';
-import { checkPublishOptions, checkValueList, noOptions, toPublishOptions } from './publish-options.ts';
+import { checkPlainOptions, checkValueList, noOptions, readEventOptions } from './publish-options.ts';
+import { QueueBudget } from './queue-budget.ts';
 import { Publisher } from './publisher.ts';
-import {
-  publishFrom,
-  type EventSource,
-  type PublishFromOptions,
-  type PublishFromReport,
-  type PublishFromTarget,
-} from './publish-from.ts';
+import { publishFrom, type EventSource, type PublishFromReport, type PublishFromTarget } from './publish-from.ts';
 import { createDroppedCounter } from './bus-metrics.ts';
 import { BusRequests } from './bus-requests.ts';
 import type { Tracing } from '../../io/metrics/tracing.ts';
@@ -69,6 +76,7 @@ import { Responder } from './responder.ts';
 import {
   builtIn,
   noSubscribeOptions,
+  onlyWatches,
   type ResolvedSubscribeOptions,
   resolveSubscribeOptions,
 } from './subscribe-options.ts';
@@ -124,6 +132,8 @@ export class BusCore implements EventBus {
   /** Callbacks of pending waits, called with the reason when the bus stops. */
   readonly #stopListeners = new Listeners<string>();
   readonly #subscribers = new Set<Subscriber>();
+  /** For each subscription and responder with a `signal`, the function that stops listening to it. */
+  readonly #abortListeners = new Map<Subscriber | Responder, Unlisten>();
   readonly #admission: Admission;
   /** Tells `publishFrom` whether the subscribers of a topic can take more events. */
   readonly #capacity: SourceCapacity;
@@ -144,7 +154,8 @@ export class BusCore implements EventBus {
     this.#hooks = options.hooks ?? {};
     this.delivery = new LocalDelivery(deps.random);
     this.#deadlines = new TimerWheel(deps.clock);
-    this.#confirmDeps = { clock: deps.clock, deadlines: this.#deadlines, self: deps.self.name };
+    const findStopReason = (): string | undefined => (this.#stopped ? this.#stopReason : undefined);
+    this.#confirmDeps = { clock: deps.clock, deadlines: this.#deadlines, self: deps.self.name, findStopReason };
     const checkValues = options.checkValues ?? false;
     const inspectsEveryPublish = checkValues || (this.#hooks.onPublish ?? this.#hooks.allow) !== undefined;
     this.audience = new Audience({
@@ -175,6 +186,7 @@ export class BusCore implements EventBus {
     });
     this.#subscriberHost = {
       clock: deps.clock,
+      budget: new QueueBudget(deps.heapLimitBytes ?? readHeapLimit()),
       tracing: undefined,
       dropped: createDroppedCounter(deps.metrics),
       log: deps.logger && new LimitedLog(deps.logger, deps.clock),
@@ -185,17 +197,18 @@ export class BusCore implements EventBus {
         subscriber.onEnd?.(error);
       },
     };
-    this.#subscriberOwner = {
+    const owner = {
       clock: deps.clock,
-      whenKnown: (done) => this.whenKnown(done),
-      whenStopped: (run) => this.#whenStopped(run),
+      whenKnown: (done: () => void) => this.whenKnown(done),
+      whenStopped: (run: (reason: string) => void) => this.#whenStopped(run),
+    };
+    this.#subscriberOwner = {
+      ...owner,
       update: (subscriber, patterns, only) => this.#updateSubscriber(subscriber, patterns, only),
       stop: (subscriber) => this.#closeSubscription(subscriber),
     };
     this.#responderOwner = {
-      clock: deps.clock,
-      whenKnown: (done) => this.whenKnown(done),
-      whenStopped: (run) => this.#whenStopped(run),
+      ...owner,
       update: (responder, patterns, only) => this.#updateResponder(responder, patterns, only),
       stop: (responder) => this.#closeResponder(responder),
     };
@@ -214,9 +227,13 @@ export class BusCore implements EventBus {
     this.#onPublished = count;
   }
 
-  publish(topic: string, value: unknown, rawOptions: PublishOptions = noOptions): Receipt {
+  publish(topic: string, value: unknown, given: PublishOptions = noOptions): Receipt {
     if (this.#stopped) this.#throwStopped();
-    const options = rawOptions === noOptions ? rawOptions : this.#stripMeta(rawOptions);
+    const isPlain = given === noOptions || (checkPlainOptions(given) && withoutMeta(given) === given);
+    return this.#publish(topic, value, isPlain ? given : this.#read(publishOptions, 'publish', given));
+  }
+
+  #publish(topic: string, value: unknown, options: PublishOptions): Receipt {
     const { tracing } = this;
     const receipt =
       tracing === undefined
@@ -227,13 +244,21 @@ export class BusCore implements EventBus {
   }
 
   /**
-   * Keeps the application from sending the header that carries the metadata of a request context, for example by
-   * forwarding the headers of an event that it has received. The header stays in two cases: on a node with contexts,
-   * where the application's view of the bus has already replaced it, and if a built-in feature sends the event.
+   * Reads the options of a method that sends. It also keeps the application from sending the header that carries the
+   * metadata of a request context, for example by forwarding the headers of an event that it has received. The header
+   * stays in two cases: on a node with contexts, where the application's view of the bus has already replaced it, and if
+   * a built-in feature sends the event.
    */
-  #stripMeta<Options extends PublishOptions>(options: Options): Options {
+  #read<Options extends PublishOptions>(
+    declared: { read(method: string, options: unknown): Options },
+    method: string,
+    given: PublishOptions | undefined,
+  ): Options {
+    const options = readEventOptions(declared, method, given);
     const stripped = withoutMeta(options);
-    return stripped === options || this.#deps.contexts !== undefined || builtIn in options ? options : stripped;
+    return stripped === options || this.#deps.contexts !== undefined || (given && builtIn in given)
+      ? options
+      : stripped;
   }
 
   #publishTraced(tracing: Tracing, topic: string, value: unknown, options: PublishOptions): Receipt {
@@ -256,16 +281,16 @@ export class BusCore implements EventBus {
 
   broadcast(pattern: string, value: unknown, options: PublishOptions = noOptions): Receipt {
     if (this.#stopped) this.#throwStopped();
-    return this.#publisher.broadcast(pattern, value, this.#stripMeta(options));
+    return this.#publisher.broadcast(pattern, value, this.#read(publishOptions, 'broadcast', options));
   }
 
-  publishMany(topic: string, values: Iterable<unknown>, options: PublishOptions = noOptions): Receipt {
+  publishMany(topic: string, values: Iterable<unknown>, given: PublishOptions = noOptions): Receipt {
     checkValueList(values);
-    // Validate the options even if the list is empty.
-    if (options !== noOptions) checkPublishOptions(options);
+    const options = given === noOptions ? given : this.#read(publishOptions, 'publishMany', given);
     let [local, nodes, groups, dropped] = [0, 0, 0, 0];
     for (const value of values) {
-      const receipt = this.publish(topic, value, options);
+      if (this.#stopped) this.#throwStopped();
+      const receipt = this.#publish(topic, value, options);
       local += receipt.local;
       nodes += receipt.nodes;
       groups += receipt.groups;
@@ -274,38 +299,66 @@ export class BusCore implements EventBus {
     return { local, nodes, groups, dropped };
   }
 
-  publishConfirmed(topic: string, value: unknown, rawOptions: ConfirmOptions = {}): Promise<ConfirmReport> {
-    const options = this.#stripMeta(rawOptions);
-    // The rare cases go to an async method. This one is not async, because that would add two promises for each event.
-    if (this.#stopped || this.tracing !== undefined) return this.#confirmTraced(topic, value, options);
-    return publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, options);
+  // This method is not async, because that would add two promises for each event.
+  publishConfirmed(topic: string, value: unknown, given?: ConfirmOptions): Promise<ConfirmReport> {
+    try {
+      if (this.#stopped) this.#throwStopped();
+      const read = this.#read(confirmOptions, 'publishConfirmed', given);
+      const { level, timeoutMs, signal } = read;
+      return this.#sendConfirmed(topic, read, (options) =>
+        publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value, options, level, timeoutMs }, signal),
+      );
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
-  async #confirmTraced(topic: string, value: unknown, options: ConfirmOptions): Promise<ConfirmReport> {
-    if (this.#stopped) this.#throwStopped();
-    return traceSend(must(this.tracing, 'tracing'), { operation: 'publish', topic, options }, (traced) =>
-      publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, traced),
-    );
+  /** Runs `send` in a span if the event is traced, and counts the event. */
+  #sendConfirmed<Result>(topic: string, options: PublishOptions, send: (options: PublishOptions) => Result): Result {
+    const { tracing } = this;
+    const result = tracing ? traceSend(tracing, { operation: 'publish', topic, options }, send) : send(options);
+    this.#onPublished?.(topic);
+    return result;
   }
 
   staysLocal(topic: string, options: PublishOptions): boolean {
     return this.#publisher.staysLocal(topic, options);
   }
 
-  async publishFrom(topic: string, source: EventSource, options: PublishFromOptions = {}): Promise<PublishFromReport> {
+  publishFrom(topic: string, source: EventSource, options?: PublishFromOptions): Promise<PublishFromReport> {
+    return publishFrom(source, () => this.#createSourceTarget(topic, options));
+  }
+
+  #createSourceTarget(topic: string, given: PublishFromOptions | undefined): PublishFromTarget {
+    const read = this.#read(publishFromOptions, 'publishFrom', given);
+    if (this.#stopped) this.#throwStopped();
+    const { level, key, headers, ttlMs, exceptGroups } = read;
+    const eventOptions = publishOptions.read('publishFrom', { key, headers, ttlMs, exceptGroups });
     const capacity = this.#capacity;
-    const publishOptions = toPublishOptions(options);
-    const target: PublishFromTarget = {
+    return {
       clock: this.#deps.clock,
-      stopReason: this.#stopped ? this.#stopReason : undefined,
-      publish: (value) => this.publish(topic, value, publishOptions),
+      topic,
+      options: read,
+      publish: (value, onReport) => {
+        if (this.#stopped) this.#throwStopped();
+        if (level === 'accepted') {
+          onReport(this.#publish(topic, value, eventOptions), undefined);
+          return undefined;
+        }
+        return this.#sendConfirmed(topic, eventOptions, (options) => {
+          const event = { topic, value, options, level, timeoutMs: undefined, isPaced: true };
+          return startConfirmation(this.#publisher, this.#confirmDeps, event, (report, isConfirmed) =>
+            onReport(report, isConfirmed ? undefined : report),
+          );
+        });
+      },
       hasCapacity: () => capacity.has(topic),
       whenCapacity: (run) => capacity.when(topic, run),
       hasSubscribers: () => capacity.hasSubscribers(topic),
       whenSubscribed: (run) => capacity.whenSubscribed(run),
       whenStopped: (run) => this.#whenStopped(run),
+      findStopReason: this.#confirmDeps.findStopReason,
     };
-    return publishFrom(target, source, options);
   }
 
   subscribe(
@@ -318,24 +371,28 @@ export class BusCore implements EventBus {
 
   observe(patterns: string | readonly string[], options: SubscribeOptions = {}): BusObservable {
     // Validate now, so that the caller gets the error rather than the first observer.
-    resolveSubscribeOptions(options);
+    resolveSubscribeOptions(options, 'observe');
     createSubscriptionFilter(patterns, options.only);
     const contexts = builtIn in options ? undefined : this.#deps.contexts;
     return createObservable((...args) => this.#addSubscription(...args), patterns, options, contexts);
   }
 
-  request(topic: string, value: unknown, rawOptions: BusRequestOptions = noOptions): Promise<BusEvent> {
-    const options = this.#stripMeta(rawOptions);
+  request(topic: string, value: unknown, given?: RequestOptions): Promise<BusEvent> {
     if (this.#stopped) return Promise.reject(new ClusterError('stopped', this.#stopReason));
-    if (this.tracing === undefined) return this.requests.request(topic, value, options);
-    return traceSend(this.tracing, { operation: 'request', topic, options }, (traced) =>
-      this.requests.request(topic, value, traced),
-    );
+    try {
+      const options = this.#read(requestOptions, 'request', given);
+      if (this.tracing === undefined) return this.requests.request(topic, value, options);
+      return traceSend(this.tracing, { operation: 'request', topic, options }, (traced) =>
+        this.requests.request(topic, value, traced),
+      );
+    } catch (error) {
+      return Promise.reject(noteFailedRequest(error));
+    }
   }
 
-  requestMany(topic: string, value: unknown, options: BusRequestManyOptions = noOptions): AsyncIterable<BusEvent> {
+  requestMany(topic: string, value: unknown, options?: RequestManyOptions): AsyncIterable<BusEvent> {
     if (this.#stopped) this.#throwStopped();
-    return this.requests.requestMany(topic, value, this.#stripMeta(options));
+    return this.requests.requestMany(topic, value, () => this.#read(requestManyOptions, 'requestMany', options));
   }
 
   respond(
@@ -357,6 +414,7 @@ export class BusCore implements EventBus {
     });
     this.requests.add(responder);
     if (resolved.broker) this.#outlet?.announceResponder(responder);
+    this.#listenToSignal(responder, () => this.#closeResponder(responder));
     return new SubscriptionHandle(responder, this.#responderOwner);
   }
 
@@ -422,14 +480,11 @@ export class BusCore implements EventBus {
     };
   }
 
-  tap(pattern: string, options: { readonly sample?: number } = {}): Observable<BusEvent> {
-    checkOptionNames(options, tapNames, 'tap');
-    const { sample = 1 } = options;
-    checkNumber('sample', sample, 0, 1);
+  tap(pattern: string, given: TapOptions = {}): Observable<BusEvent> {
+    const { sample, signal } = tapOptions.read('tap', given);
     const random = this.#deps.random.fork('tap');
-    return this.observe(pattern, builtIn in options ? builtInOptions : {}).pipe(
-      filterItems(() => sample >= 1 || drawUnit(random) < sample),
-    );
+    const options = { signal, [onlyWatches]: true, ...(builtIn in given && { [builtIn]: true }) };
+    return this.observe(pattern, options).pipe(filterItems(() => sample >= 1 || drawUnit(random) < sample));
   }
 
   subscriptions(): readonly SubscriptionInfo[] {
@@ -476,6 +531,7 @@ export class BusCore implements EventBus {
         subscriber.onEnd?.(undefined);
       }
     } finally {
+      for (const part of this.#abortListeners.keys()) this.#forgetSignal(part);
       this.requests.stop(this.#stopReason);
       this.#outlet?.stop();
       // Stopping the outlet has reported all outcomes that are known, so expire the remaining confirmations.
@@ -538,10 +594,26 @@ export class BusCore implements EventBus {
     this.followers.set(subscriber, filter.patterns);
     this.#capacity.subscriptionsChanged();
     if (resolved.broker) this.#outlet?.subscribed(subscriber);
+    this.#listenToSignal(subscriber, () => {
+      this.#closeSubscription(subscriber);
+      onEnd?.(undefined);
+    });
     return new SubscriptionHandle(subscriber, this.#subscriberOwner);
   }
 
-  /** Makes the handler of a typed event check the version of each event first. */
+  /** Calls `close` when the signal of a subscription or responder is aborted, or immediately if it already is. */
+  #listenToSignal(part: Subscriber | Responder, close: () => void): void {
+    const { signal } = part.options;
+    if (signal?.aborted === true) close();
+    else if (signal !== undefined) this.#abortListeners.set(part, onAbort(signal, close));
+  }
+
+  #forgetSignal(part: Subscriber | Responder): void {
+    this.#abortListeners.get(part)?.();
+    this.#abortListeners.delete(part);
+  }
+
+  /** Makes the handler of a typed event first report an event whose version is newer than its own. */
   #wrapInVersionCheck(handler: EventHandler, options: SubscribeOptions, hasEnded: () => boolean): EventHandler {
     const receiver = findReceiverVersion(options);
     if (receiver === undefined) return handler;
@@ -581,6 +653,7 @@ export class BusCore implements EventBus {
 
   #closeSubscription(subscriber: Subscriber): void {
     if (!this.#subscribers.delete(subscriber)) return;
+    this.#forgetSignal(subscriber);
     this.delivery.remove(subscriber);
     this.audience.revision += 1;
     this.followers.delete(subscriber);
@@ -607,6 +680,9 @@ export class BusCore implements EventBus {
   }
 
   #closeResponder(responder: Responder): void {
+    if (responder.stopped) return;
+    responder.stopped = true;
+    this.#forgetSignal(responder);
     this.requests.remove(responder);
     if (responder.options.broker) this.#outlet?.respondingEnded(responder);
     this.#admission.leave('respond', responder.options);
@@ -623,7 +699,3 @@ function subscriberToInfo(subscriber: Subscriber): SubscriptionInfo {
   const info = { id, patterns, received, handled, dropped, failed, queued };
   return timing === undefined ? info : { ...info, timing };
 }
-
-const builtInOptions: SubscribeOptions & { readonly [builtIn]: true } = { [builtIn]: true };
-
-const tapNames: ReadonlySet<string> = new Set(['sample']);

@@ -5,7 +5,6 @@ import { thrownToFields } from '../../base/handler-bugs.ts';
 import type { BusFaultKind } from './api.ts';
 import type { Counter, Metrics } from '../../io/metrics/api.ts';
 import { busMetrics } from './bus-metrics.ts';
-import { isVersionRefusal } from './event-version.ts';
 
 /** Logs and counts the errors of a bus that no caller can catch, such as an error in a handler. */
 export function logBusErrors(bus: Pick<EventBus, 'onFault'>, logger: Logger, metrics: Metrics): void {
@@ -21,9 +20,6 @@ export function logBusErrors(bus: Pick<EventBus, 'onFault'>, logger: Logger, met
 
 /** The log message for a refused event. Its handler may never have run, so the advice to catch the error would be wrong. */
 function findRefusalMessage(error: ClusterError): string | undefined {
-  if (isVersionRefusal(error)) {
-    return 'a subscription with strictVersions refused an event of another version: deploy receivers before publishers';
-  }
   if (error.code !== 'unauthorized' || error.node !== undefined) return undefined;
   return 'an event was refused as unauthorized: check its sender, and the guards and middleware of its handler';
 }

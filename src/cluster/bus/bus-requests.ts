@@ -8,27 +8,27 @@ import type { NodeId } from '../../base/ids.ts';
 import { receivingGroupsMax } from '../../base/limits.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import type { Random } from '../../base/random.ts';
+import type { Resolved } from '../../config/field.ts';
 import { runOutside } from '../../io/nodejs/async-context.ts';
 import { noteFailedRequest } from '../rpc/server-errors.ts';
 import { chooseCandidate, type Candidate } from './machine/group.ts';
 import { TopicTrie } from './machine/topic-trie.ts';
-import type { BusEvent, CurrentGroupStrategy, RequestManyOptions } from './api.ts';
+import type { BusEvent, CurrentGroupStrategy } from './api.ts';
 import { nodeToCandidate } from './candidate.ts';
-import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.ts';
 import type { Explanation } from './explain.ts';
 import { noHeaders, SharedEvent } from './event.ts';
 import { assertAllowed, type BusHooks } from './hooks.ts';
 import { LocalResponseSink } from './local-response-sink.ts';
+import type { requestManyOptions } from './method-fields.ts';
 import { OpenRequest, type RequestTarget } from './open-request.ts';
 import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from './responses.ts';
 import type { Outlet, RemoteResponder, RouteMember } from './outlet.ts';
-import { checkRequestManyOptions, checkRequestOptions } from './publish-options.ts';
 import type { Responder } from './responder.ts';
 import type { SubscriptionFilter } from './subscription-filter.ts';
 import { toReceived } from '../../io/codec/data-codec.ts';
 
-/** Default timeout of a request. */
-export const requestTimeoutMs = 10_000;
+/** The options of `request` or `requestMany`, after they are read. */
+export type ResolvedRequestOptions = Resolved<typeof requestManyOptions>;
 
 export interface BusRequestsDeps {
   readonly clock: Clock;
@@ -107,10 +107,9 @@ export class BusRequests {
     ];
   }
 
-  async request(topic: string, value: unknown, options: BusRequestOptions): Promise<BusEvent> {
+  async request(topic: string, value: unknown, options: ResolvedRequestOptions): Promise<BusEvent> {
     let openRequest: OpenRequest | undefined;
     try {
-      checkRequestOptions(options);
       openRequest = this.#start(topic, value, { ...options, answersMax: 1 });
       const response = await openRequest.next();
       if (response !== undefined) return response;
@@ -124,21 +123,25 @@ export class BusRequests {
     }
   }
 
-  requestMany(topic: string, value: unknown, options: BusRequestManyOptions): AsyncGenerator<BusEvent, void> {
-    return closableGenerator((closed) => this.#readResponses(topic, value, options, closed));
+  /** `readOptions` is called at the first read, so that its errors reach the reader like all others. */
+  requestMany(
+    topic: string,
+    value: unknown,
+    readOptions: () => ResolvedRequestOptions,
+  ): AsyncGenerator<BusEvent, void> {
+    return closableGenerator((closed) => this.#readResponses(topic, value, readOptions, closed));
   }
 
   async *#readResponses(
     topic: string,
     value: unknown,
-    options: BusRequestManyOptions,
+    readOptions: () => ResolvedRequestOptions,
     closed: CancelToken,
   ): AsyncGenerator<BusEvent, void> {
     let openRequest: OpenRequest | undefined;
     let hasResponse = false;
     try {
-      checkRequestManyOptions(options);
-      openRequest = this.#start(topic, value, options);
+      openRequest = this.#start(topic, value, readOptions());
       closed.listen(() => openRequest?.stop());
       for (let response = await openRequest.next(); response !== undefined; response = await openRequest.next()) {
         hasResponse = true;
@@ -180,7 +183,7 @@ export class BusRequests {
     for (const responder of this.#responders) this.remove(responder);
   }
 
-  #start(rawTopic: string, value: unknown, options: BusRequestManyOptions): OpenRequest {
+  #start(rawTopic: string, value: unknown, options: ResolvedRequestOptions): OpenRequest {
     const { clock, hooks, self } = this.#deps;
     // The hook gets the normal form of the topic, so that another spelling cannot bypass it.
     const { topic } = this.#trie.find(rawTopic);
@@ -191,7 +194,7 @@ export class BusRequests {
     const openRequest = new OpenRequest({
       clock,
       topic,
-      timeoutMs: options.timeoutMs ?? requestTimeoutMs,
+      timeoutMs: options.timeoutMs,
       stallMs: options.stallMs,
       answersMax: options.answersMax,
       cancel: signal === undefined ? options.cancel : new AbortToken(signal),
@@ -206,7 +209,7 @@ export class BusRequests {
     this.#openRequests.delete(openRequest);
   }
 
-  #findTargets(topic: string, value: unknown, options: RequestManyOptions): readonly RequestTarget[] {
+  #findTargets(topic: string, value: unknown, options: ResolvedRequestOptions): readonly RequestTarget[] {
     const resolvedValue: unknown = typeof value === 'function' ? value() : value;
     const evaluated = this.#deps.checkValues ? toReceived(resolvedValue) : resolvedValue;
     const remote = this.#deps.outlet?.findResponders(topic) ?? [];
@@ -226,7 +229,7 @@ export class BusRequests {
     remote: readonly RemoteResponder[],
     topic: string,
     evaluated: unknown,
-    options: RequestManyOptions,
+    options: ResolvedRequestOptions,
   ): readonly RequestTarget[] {
     const { self, outlet, origin, checkValues } = this.#deps;
     const key = options.key ?? topic;
@@ -238,7 +241,7 @@ export class BusRequests {
       groups: groupsByNode.get(self.name) ?? [],
       key,
     });
-    const timeoutMs = options.timeoutMs ?? requestTimeoutMs;
+    const { timeoutMs } = options;
     const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined });
     const targets: RequestTarget[] = localResponders
       .filter((responder) => servesTopic(responder, topic))

@@ -1,10 +1,9 @@
 import { matchesSegments, topicToSegments } from '../../base/topic.ts';
 import type { BusEvent, PublishOptions } from './api.ts';
 import { messagingAttributes, type Tracing } from '../../io/metrics/tracing.ts';
-import { checkEventOptions } from './event-options.ts';
 import type { SubscriptionFilter } from './subscription-filter.ts';
 
-/** Publishes or requests inside a span. `send` gets the options with the trace headers added. */
+/** Publishes or requests inside a span. The options MUST be valid, and `send` gets them with the trace headers added. */
 export function traceSend<Options extends PublishOptions, Result>(
   tracing: Tracing,
   {
@@ -51,9 +50,7 @@ export function traceHandler(
 
 function isTraceable(tracing: Tracing, topic: string, options: PublishOptions): boolean {
   try {
-    if (!tracing.mayTrace(topic, options.headers)) return false;
-    checkEventOptions(options);
-    return typeof topic === 'string' && typeof options === 'object';
+    return tracing.mayTrace(topic, options.headers) && typeof topic === 'string';
   } catch {
     // The untraced call will throw the same error to the caller.
     return false;

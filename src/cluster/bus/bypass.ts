@@ -82,8 +82,7 @@ export interface BusBypass {
   readonly mayChangeTopics: boolean;
   readonly audience: BusAudience;
   /**
-   * Like `publish`, or like `publishConfirmed` if `level` is set. The report has `dropped` for a full queue, and
-   * `handler-failed` only for other failures.
+   * Like `publish`, or like `publishConfirmed` if `level` is set. An unconfirmed event also resolves with its report.
    */
   publish(
     topic: string,

@@ -7,53 +7,114 @@
  * At the level `handled`, a `Barrier` waits for the handlers on this node. It is a countdown latch with one count for
  * each running handler, and one initial count that keeps it from opening while the event is still being handed out.
  */
+import { onAbort } from '../../base/abort-listener.ts';
 import { after, type Clock } from '../../base/clock.ts';
+import { ClusterError } from '../../base/errors.ts';
 import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.ts';
-import type { ConfirmLevel, ConfirmOptions, ConfirmReport, Receipt } from './api.ts';
+import type { ConfirmLevel, ConfirmReport, PublishOptions, Receipt } from './api.ts';
 import { Barrier } from './barrier.ts';
 import type { ChooseBypassed } from './bypass.ts';
 import type { ObservedPublish, PublishObserver } from './dispatcher.ts';
 import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.ts';
-import { checkConfirmOptions } from './publish-options.ts';
 import type { Publisher } from './publisher.ts';
+import { createUnconfirmedError } from './unconfirmed.ts';
 
 export interface ConfirmDeps {
   readonly clock: Clock;
   readonly deadlines: TimerWheel;
   readonly self: string;
+  /** Returns why the bus has stopped, or `undefined` while it runs. */
+  readonly findStopReason: () => string | undefined;
 }
 
-/**
- * Publishes and waits until all nodes have confirmed, or until the deadline. Every error becomes a rejection.
- *
- * Only internal callers pass `choose`. It selects the groups and subscriptions that the bus must skip, because the
- * caller delivers the event to them itself.
- */
+/** An event whose publisher waits for a confirmation. */
+export interface ConfirmedEvent {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly options: PublishOptions;
+  readonly level: ConfirmLevel;
+  /** If `undefined`, the caller ends the wait itself. */
+  readonly timeoutMs: number | undefined;
+  /** True if the caller limits the number of its unconfirmed events. */
+  readonly isPaced?: boolean;
+  /** Selects the groups and subscriptions that the bus must skip, because the caller delivers the event to them itself. */
+  readonly choose?: ChooseBypassed;
+}
+
+/** Gets the report of an event once. `isConfirmed` is true if all its subscribers have reached the level. */
+export type OnReport = (report: ConfirmReport, isConfirmed: boolean) => void;
+
+/** A confirmation in progress. `onDeadline` ends it with what is known so far. */
+export interface PendingConfirmation {
+  onDeadline(): void;
+}
+
+type ConfirmedPublisher = Pick<Publisher, 'tryLocalOnly' | 'startConfirmed'>;
+
+/** Publishes, and resolves when the event is confirmed. Every other outcome becomes a rejection. */
 export function publishConfirmed(
-  publisher: Pick<Publisher, 'tryLocalOnly' | 'startConfirmed'>,
+  publisher: ConfirmedPublisher,
   deps: ConfirmDeps,
-  { topic, value, choose }: { readonly topic: string; readonly value: unknown; readonly choose?: ChooseBypassed },
-  options: ConfirmOptions,
+  event: ConfirmedEvent,
+  signal: AbortSignal | undefined,
+): Promise<ConfirmReport> {
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted === true) throw ClusterError.from(signal.reason, 'cancelled');
+    let pending: PendingConfirmation | undefined;
+    const unlisten =
+      signal &&
+      onAbort(signal, (error) => {
+        reject(error);
+        pending?.onDeadline();
+      });
+    try {
+      pending = startConfirmation(publisher, deps, event, (report, isConfirmed) => {
+        unlisten?.();
+        if (isConfirmed) resolve(report);
+        else reject(createUnconfirmedError(event.topic, report, deps.findStopReason()));
+      });
+    } finally {
+      if (pending === undefined) unlisten?.();
+    }
+  });
+}
+
+/** Publishes, and resolves with the report whether or not the event is confirmed. */
+export function publishReported(
+  publisher: ConfirmedPublisher,
+  deps: ConfirmDeps,
+  event: ConfirmedEvent,
 ): Promise<ConfirmReport> {
   return new Promise((resolve) => {
-    checkConfirmOptions(options);
-    const { clock, deadlines, self } = deps;
-    const { level = 'delivered', timeoutMs = 5000 } = options;
-    const localHandlers = level === 'handled' ? new Barrier() : undefined;
-    // Fast path: `tryLocalOnly` returns `undefined`, without publishing, if the event needs groups or other nodes.
-    const receipt = choose === undefined ? publisher.tryLocalOnly(topic, value, options, localHandlers) : undefined;
-    if (receipt !== undefined) {
-      new LocalConfirmation(deps, receipt, localHandlers, resolve).begin(timeoutMs);
-      return;
-    }
-    const confirmation = new Confirmation(self, level, localHandlers, choose);
-    confirmation.begin(publisher.startConfirmed(topic, value, options, confirmation));
-    deadlines.set(confirmation, after(clock.now(), timeoutMs));
-    confirmation.whenDone((report) => {
-      deadlines.cancel(confirmation);
-      resolve(report);
-    });
+    startConfirmation(publisher, deps, event, resolve);
   });
+}
+
+/** Publishes, and calls `onReport` when all nodes have confirmed or failed, or at the deadline. That may be immediately. */
+export function startConfirmation(
+  publisher: ConfirmedPublisher,
+  deps: ConfirmDeps,
+  event: ConfirmedEvent,
+  onReport: OnReport,
+): PendingConfirmation {
+  const { topic, value, options, level, timeoutMs, choose } = event;
+  const { clock, deadlines, self } = deps;
+  const localHandlers = level === 'handled' ? new Barrier(event.isPaced) : undefined;
+  // Fast path: `tryLocalOnly` returns `undefined`, without publishing, if the event needs groups or other nodes.
+  const receipt = choose === undefined ? publisher.tryLocalOnly(topic, value, options, localHandlers) : undefined;
+  if (receipt !== undefined) {
+    const local = new LocalConfirmation(deps, receipt, localHandlers, onReport);
+    local.begin(timeoutMs);
+    return local;
+  }
+  const confirmation = new Confirmation(self, level, localHandlers, choose);
+  confirmation.begin(publisher.startConfirmed(topic, value, options, confirmation));
+  if (timeoutMs !== undefined) deadlines.set(confirmation, after(clock.now(), timeoutMs));
+  confirmation.whenDone((report, isConfirmed) => {
+    deadlines.cancel(confirmation);
+    onReport(report, isConfirmed);
+  });
+  return confirmation;
 }
 
 /**
@@ -68,62 +129,56 @@ class LocalConfirmation implements WheelEntry {
   readonly #deps: ConfirmDeps;
   readonly #receipt: Receipt;
   readonly #localHandlers: Barrier | undefined;
-  readonly #resolve: (report: ConfirmReport) => void;
+  /** `undefined` once it has been called. */
+  #onReport: OnReport | undefined;
 
-  constructor(
-    deps: ConfirmDeps,
-    receipt: Receipt,
-    done: Barrier | undefined,
-    resolve: (report: ConfirmReport) => void,
-  ) {
+  constructor(deps: ConfirmDeps, receipt: Receipt, done: Barrier | undefined, onReport: OnReport) {
     this.#deps = deps;
     this.#receipt = receipt;
     this.#localHandlers = done;
-    this.#resolve = resolve;
+    this.#onReport = onReport;
   }
 
-  begin(timeoutMs: number): void {
+  begin(timeoutMs: number | undefined): void {
     const localHandlers = this.#localHandlers;
-    if (localHandlers === undefined || this.#receipt.local === 0) {
-      this.#report(noMissing);
+    if (localHandlers === undefined) {
+      this.#report(noMissing, this.#receipt.local > 0);
       return;
     }
     localHandlers.settle(true);
     // The initial count is now released, so the barrier is still closed only if a handler has not finished.
-    if (!localHandlers.isOpen) this.#deps.deadlines.set(this, after(this.#deps.clock.now(), timeoutMs));
-    localHandlers.whenOpen(() => this.#end(localHandlers));
+    if (!localHandlers.isOpen && timeoutMs !== undefined) {
+      this.#deps.deadlines.set(this, after(this.#deps.clock.now(), timeoutMs));
+    }
+    localHandlers.whenOpen(() => {
+      const outcome = barrierToOutcome(localHandlers);
+      if (outcome === 'confirmed' || outcome === 'unwanted') this.#report(noMissing, outcome === 'confirmed');
+      else this.#report([toMissing(this.#deps.self, outcome)], false);
+    });
   }
 
   onDeadline(): void {
-    this.#report([{ node: this.#deps.self, why: 'deadline' }]);
+    this.#report([{ node: this.#deps.self, why: 'deadline' }], false);
   }
 
-  /** If the deadline has passed, the promise is already resolved and ignores this report. */
-  #end({ failed, isFinal, hasDropped }: Barrier): void {
-    const { deadlines, self } = this.#deps;
-    deadlines.cancel(this);
-    if (failed === 0) {
-      this.#report(noMissing);
-      return;
-    }
-    // `isFinal` tells the caller that a retry would fail in the same way. That is not so if a full queue dropped the
-    // event.
-    this.#report([{ node: self, why: 'handler-failed', ...(isFinal && !hasDropped && { isFinal }) }]);
-  }
-
-  #report(missing: ConfirmReport['missing']): void {
+  #report(missing: ConfirmReport['missing'], hasConfirmed: boolean): void {
+    const onReport = this.#onReport;
+    if (onReport === undefined) return;
+    this.#onReport = undefined;
+    this.#deps.deadlines.cancel(this);
     const { local, dropped } = this.#receipt;
-    const confirmed = local > 0 && missing.length === 0 ? [this.#deps.self] : [];
-    this.#resolve({ local, nodes: 0, groups: 0, dropped, confirmed, missing, resent: false });
+    const confirmed = hasConfirmed ? [this.#deps.self] : [];
+    const report = { local, nodes: 0, groups: 0, dropped, confirmed, missing, resent: false };
+    onReport(report, hasConfirmed || this.#localHandlers === undefined);
   }
 }
 
 /**
- * Tracks one confirmed publish. `publishConfirmed` sends the event, passes the result to `begin`, and gets the report
+ * Tracks one confirmed publish. `startConfirmation` sends the event, passes the result to `begin`, and gets the report
  * through `whenDone`. The lanes report the outcome of each copy of the event to `settle`.
  *
  * A node may get several copies, on several lanes, and has confirmed only when all of them are confirmed. If a copy was
- * certainly not handled, its groups choose another member, which adds new copies. The report is produced exactly once:
+ * certainly not handled, its groups choose another member, which adds new copies and makes up for it. The report is produced exactly once:
  * when no copy is pending, or at the deadline.
  */
 class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
@@ -142,16 +197,18 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   readonly #pendingNodes: string[] = [];
   readonly #confirmedNodes: string[] = [];
   /** The latest failure of each node that had one. */
-  #failuresByNode: Map<string, ConfirmReport['missing'][number]['why'] | 'invalid'> | undefined;
+  #failuresByNode: Map<string, FailedOutcome | 'deadline'> | undefined;
   /** Nodes that certainly did not handle their copy, and so are excluded when a group chooses again. */
   #excludedNodes: Set<string> | undefined;
   /** Callbacks that notify the lanes when nobody is waiting any more, so that they release the event. */
   readonly #releases: (() => void)[] = [];
   /** Outcomes that arrived before `begin`. */
   #earlyOutcomes: (readonly [EventCopy, ConfirmOutcome])[] | undefined;
+  /** Number of copies that the receipt counts as dropped, and that other group members have made up for. */
+  #replacedCount = 0;
   #resent = false;
   #hasEnded = false;
-  #onDone: ((report: ConfirmReport) => void) | undefined;
+  #onDone: OnReport | undefined;
 
   constructor(
     self: string,
@@ -167,6 +224,10 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
 
   get confirmListener(): ConfirmListener {
     return this;
+  }
+
+  get isPaced(): boolean {
+    return this.done?.isPaced === true;
   }
 
   settle(copy: EventCopy, outcome: ConfirmOutcome): void {
@@ -193,13 +254,14 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     const early = this.#earlyOutcomes ?? noOutcomes;
     this.#earlyOutcomes = undefined;
     this.#sendResult = sendResult;
-    if (receipt.local > 0) this.#trackLocal(this.done);
-    this.#trackCopies(accepted, refused);
+    // If no local subscription was offered the event, its barrier has nothing to wait for or to report.
+    if (receipt.local > 0 || receipt.dropped > refused.length) this.#trackLocal(this.done, receipt.local > 0);
+    this.#replacedCount = this.#trackCopies(accepted, refused);
     for (const [copy, outcome] of early) this.#recordOutcome(copy, outcome);
   }
 
   /** Calls `run` once with the report: when all outcomes are known, or at the deadline. */
-  whenDone(run: (report: ConfirmReport) => void): void {
+  whenDone(run: OnReport): void {
     this.#onDone = run;
     if (this.#pendingNodes.length === 0) this.#end();
   }
@@ -215,7 +277,10 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     this.#releases.length = 0;
     const { local, nodes, groups, dropped } = sendResult.receipt;
     const { confirmed, missing, resent } = this.#outcome();
-    run({ local, nodes, groups, dropped, confirmed, missing, resent });
+    // Only the level `handled` needs a subscriber. The weaker ones are about the nodes that have subscribed.
+    const isConfirmed =
+      missing.length === 0 && sendResult.lostGroups === 0 && (confirmed.length > 0 || this.level !== 'handled');
+    run({ local, nodes, groups, dropped: dropped - this.#replacedCount, confirmed, missing, resent }, isConfirmed);
   }
 
   #outcome(): Pick<ConfirmReport, 'confirmed' | 'missing' | 'resent'> {
@@ -226,63 +291,80 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     }
     const reasonsByNode = (this.#failuresByNode ??= new Map());
     for (const node of this.#pendingNodes) if (!reasonsByNode.has(node)) reasonsByNode.set(node, 'deadline');
-    const missing = Array.from(reasonsByNode, ([node, reason]) =>
-      reason === 'invalid' ? ({ node, why: 'handler-failed', isFinal: true } as const) : { node, why: reason },
-    );
+    const missing = Array.from(reasonsByNode, ([node, reason]) => toMissing(node, reason));
     const confirmed = [...new Set(this.#confirmedNodes)].filter((node) => !reasonsByNode.has(node)).toSorted();
     return { confirmed, missing, resent };
   }
 
-  #trackCopies(accepted: readonly EventCopy[], refused: readonly EventCopy[]): void {
+  /** Returns the number of refused copies that other group members have made up for. */
+  #trackCopies(accepted: readonly EventCopy[], refused: readonly EventCopy[]): number {
     for (const { node } of accepted) this.#pendingNodes.push(node);
-    for (const copy of refused) this.#recordFailure(copy, 'dropped');
+    let replacedCount = 0;
+    for (const copy of refused) if (this.#replaceOrFail(copy, 'dropped')) replacedCount += 1;
+    return replacedCount;
   }
 
   /**
-   * Records that a local subscription got the event. At the level `handled`, this node confirms when the barrier of its
-   * handlers opens. At the other levels there is no barrier, and it confirms immediately.
+   * Tracks the subscriptions of this node. At the level `handled`, it confirms when the barrier of its handlers opens. At
+   * the other levels there is no barrier, and it confirms immediately if one of them has accepted the event.
    */
-  #trackLocal(localHandlers: Barrier | undefined): void {
+  #trackLocal(localHandlers: Barrier | undefined, isAccepted: boolean): void {
     if (localHandlers === undefined) {
-      this.#confirmedNodes.push(this.#self);
+      if (isAccepted) this.#confirmedNodes.push(this.#self);
       return;
     }
     this.#pendingNodes.push(this.#self);
     const copy = { node: this.#self, won: noGroups };
-    localHandlers.whenOpen(() => {
-      // `invalid` means that the same event would fail again, and `handler-dropped` that a subscription dropped it.
-      const errorOutcome = localHandlers.isFinal ? 'invalid' : 'handler-failed';
-      const failure = localHandlers.hasDropped ? 'handler-dropped' : errorOutcome;
-      this.#recordOutcome(copy, localHandlers.failed > 0 ? failure : 'confirmed');
-    });
+    localHandlers.whenOpen(() => this.#recordOutcome(copy, barrierToOutcome(localHandlers)));
     localHandlers.settle(true);
   }
 
   #recordOutcome(copy: EventCopy, outcome: ConfirmOutcome): void {
     // After the deadline nobody waits, and no other member is chosen.
-    const index = this.#hasEnded ? -1 : this.#pendingNodes.indexOf(copy.node);
-    if (index < 0) return;
-    this.#pendingNodes.splice(index, 1);
+    if (this.#hasEnded || !this.#pendingNodes.includes(copy.node)) return;
     if (outcome === 'confirmed') this.#confirmedNodes.push(copy.node);
-    else this.#recordFailure(copy, outcome);
+    else if (outcome !== 'unwanted') this.#replaceOrFail(copy, outcome);
+    // The copy stays pending until here, so that a replacement which finishes immediately cannot end the wait early.
+    this.#pendingNodes.splice(this.#pendingNodes.indexOf(copy.node), 1);
     if (this.#pendingNodes.length === 0) this.#end();
   }
 
-  #recordFailure(copy: EventCopy, outcome: Exclude<ConfirmOutcome, 'confirmed'>): void {
-    // If a subscription with a full queue dropped the event, the public API reports `handler-failed`. Internal callers,
-    // which are recognized by passing `choose`, get the more precise `dropped`.
-    const dropped = this.choose === undefined ? 'handler-failed' : 'dropped';
-    const why = outcome === 'handler-dropped' ? dropped : outcome;
-    (this.#failuresByNode ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);
-    if (outcome !== 'unsent' && outcome !== 'refused' && outcome !== 'dropped') return;
-    // No handler has seen this copy. Each group that relied on this node can therefore choose a member elsewhere,
+  /** Handles a failed copy. Returns true if other group members make up for it, and otherwise records the failure. */
+  #replaceOrFail(copy: EventCopy, outcome: FailedOutcome): boolean {
+    // No handler has seen such a copy. Each group that relied on this node can therefore choose a member elsewhere,
     // without the risk of handling the event twice.
-    const excludedNodes = (this.#excludedNodes ??= new Set()).add(copy.node);
-    const retry = this.#sendResult?.chooseOtherMembers(copy.won, excludedNodes);
-    if (retry === undefined) return;
-    if (retry.isLocal) this.#trackLocal(retry.done);
-    this.#trackCopies(retry.sent.accepted, retry.sent.refused);
+    const isUnseen = outcome === 'unsent' || outcome === 'refused' || outcome === 'dropped';
+    // A node refuses an event only if it has no subscription for it at all.
+    const isReplaced =
+      isUnseen &&
+      this.#chooseOtherMembers(copy) &&
+      (outcome === 'refused' || this.#sendResult?.isOnlyForGroups(copy.node) === true);
+    if (!isReplaced) (this.#failuresByNode ??= new Map()).set(copy.node, outcome);
+    return isReplaced;
   }
+
+  /** Returns true if the copy was for groups, and each of them has another member. */
+  #chooseOtherMembers({ node, won }: EventCopy): boolean {
+    const retry = this.#sendResult?.chooseOtherMembers(won, (this.#excludedNodes ??= new Set()).add(node));
+    if (retry === undefined) return false;
+    this.#trackLocal(retry.done, retry.isLocal);
+    this.#trackCopies(retry.sent.accepted, retry.sent.refused);
+    return won.length > 0 && retry.groups === won.length;
+  }
+}
+
+type FailedOutcome = Exclude<ConfirmOutcome, 'confirmed' | 'unwanted'>;
+
+function barrierToOutcome({ failed, hasDropped, isFinal, hasSubscriber }: Barrier): ConfirmOutcome {
+  if (failed === 0) return hasSubscriber ? 'confirmed' : 'unwanted';
+  if (hasDropped) return 'handler-dropped';
+  return isFinal ? 'invalid' : 'handler-failed';
+}
+
+function toMissing(node: string, outcome: FailedOutcome | 'deadline'): ConfirmReport['missing'][number] {
+  if (outcome === 'invalid') return { node, why: 'handler-failed', isFinal: true };
+  if (outcome === 'handler-dropped') return { node, why: 'dropped' };
+  return { node, why: outcome === 'unsent' ? 'link-lost' : outcome };
 }
 
 const noGroups: readonly string[] = [];

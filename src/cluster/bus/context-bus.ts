@@ -1,7 +1,8 @@
-import { areWellFormed } from '../rpc/context-meta.ts';
+import type { Resolved } from '../../config/field.ts';
 import type { NodeContexts } from '../rpc/node-contexts.ts';
-import { requestTimeoutMs } from './bus-requests.ts';
-import type { BusRequestOptions, EventBus } from './event-bus.ts';
+import type { RequestManyOptions } from './api.ts';
+import type { EventBus } from './event-bus.ts';
+import { requestManyOptions, requestOptions } from './method-fields.ts';
 
 /**
  * Creates the application's view of the bus on a node that uses request contexts. A *context* belongs to a running
@@ -10,9 +11,10 @@ import type { BusRequestOptions, EventBus } from './event-bus.ts';
  * through it, and carry no context.
  */
 export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBus {
-  const toRequestOptions = <Options extends BusRequestOptions>(options: Options): Options => {
-    if (!areWellFormed(options)) return options;
-    const timeoutMs = contexts.limitMs(options.timeoutMs ?? requestTimeoutMs);
+  const toRequestOptions = (declared: RequestReader, given: RequestManyOptions): RequestManyOptions => {
+    const options = findValid(declared, given);
+    if (options === undefined) return given;
+    const timeoutMs = contexts.limitMs(options.timeoutMs);
     // Add no signal if the caller gave a `cancel` token, because the signal would replace it.
     const signal = options.cancel === undefined ? contexts.joinSignal(options.signal) : undefined;
     return { ...contexts.addHeaders(options), timeoutMs, ...(signal && { signal }) };
@@ -27,8 +29,9 @@ export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBu
     publishConfirmed: (topic, value, options = {}) => bus.publishConfirmed(topic, value, contexts.addHeaders(options)),
     publishMany: (topic, values, options = {}) => bus.publishMany(topic, values, contexts.addHeaders(options)),
     publishFrom: (topic, source, options = {}) => bus.publishFrom(topic, source, contexts.addHeaders(options)),
-    request: (topic, value, options = {}) => bus.request(topic, value, toRequestOptions(options)),
-    requestMany: (topic, value, options = {}) => bus.requestMany(topic, value, toRequestOptions(options)),
+    request: (topic, value, options = {}) => bus.request(topic, value, toRequestOptions(requestOptions, options)),
+    requestMany: (topic, value, options = {}) =>
+      bus.requestMany(topic, value, toRequestOptions(requestManyOptions, options)),
     subscribe: bus.subscribe.bind(bus),
     respond: bus.respond.bind(bus),
     observe: bus.observe.bind(bus),
@@ -40,4 +43,15 @@ export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBu
     subscriptions: () => bus.subscriptions(),
     links: () => bus.links(),
   };
+}
+
+type RequestReader = Pick<typeof requestOptions, 'read'>;
+
+function findValid(declared: RequestReader, options: unknown): Resolved<typeof requestOptions> | undefined {
+  try {
+    return declared.read('request', options);
+  } catch {
+    // The bus reads the same options, and rejects with this error.
+    return undefined;
+  }
 }

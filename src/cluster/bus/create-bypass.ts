@@ -1,11 +1,13 @@
 import type { Tracing } from '../../io/metrics/tracing.ts';
-import type { BusAudience, ConfirmOptions, ConfirmReport, Receipt } from './api.ts';
+import type { BusAudience, ConfirmReport, PublishOptions, Receipt } from './api.ts';
 import { traceSend } from './bus-spans.ts';
 import type { BusBypass } from './bypass.ts';
-import { type ConfirmDeps, publishConfirmed } from './confirm.ts';
+import { type ConfirmDeps, publishReported } from './confirm.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { GroupElection } from './group-election.ts';
 import { assertSynchronous, type BusHooks } from './hooks.ts';
+import { draftOptions } from './method-fields.ts';
+import { checkPlainOptions, readEventOptions } from './publish-options.ts';
 import type { Publisher } from './publisher.ts';
 
 /** The parts of a bus that its bypass uses. */
@@ -35,12 +37,14 @@ export function createBypass(deps: BypassDeps): BusBypass {
   return {
     mayChangeTopics: onPublish !== undefined,
     audience,
-    publish: (topic, value, options, choose) => {
+    publish: (topic, value, given, choose) => {
       checkRunning();
-      const send = (sendOptions: ConfirmOptions): Receipt | Promise<ConfirmReport> =>
-        options.level === undefined
-          ? publisher.publishWithBypass(topic, value, sendOptions, choose)
-          : publishConfirmed(publisher, deps, { topic, value, choose }, sendOptions);
+      const options = checkPlainOptions(given) ? given : readEventOptions(draftOptions, 'publish', given);
+      const { level, timeoutMs = deliveryTimeoutMs } = options;
+      const send = (sent: PublishOptions): Receipt | Promise<ConfirmReport> => {
+        if (level === undefined) return publisher.publishWithBypass(topic, value, sent, choose);
+        return publishReported(publisher, deps, { topic, value, options: sent, level, timeoutMs, choose });
+      };
       const { tracing } = core;
       const sent = tracing ? traceSend(tracing, { operation: 'publish', topic, options }, send) : send(options);
       core.onPublished?.(topic);
@@ -48,7 +52,7 @@ export function createBypass(deps: BypassDeps): BusBypass {
     },
     redeliverToGroup: (event, group, timeoutMs) => {
       checkRunning();
-      return publishConfirmed(
+      return publishReported(
         {
           // Reuse the confirmation logic with a substitute publisher. It declines the fast path for local delivery, and
           // sends the event only to the group.
@@ -56,8 +60,7 @@ export function createBypass(deps: BypassDeps): BusBypass {
           startConfirmed: (_topic, _value, _options, observer) => dispatcher.redeliverToGroup(event, group, observer),
         },
         deps,
-        { topic: event.topic, value: event.value },
-        { level: 'handled', timeoutMs },
+        { topic: event.topic, value: event.value, options: {}, level: 'handled', timeoutMs },
       );
     },
     // Returns the member that a group would choose, without publishing.
@@ -67,3 +70,6 @@ export function createBypass(deps: BypassDeps): BusBypass {
     viewOf: onDeliver && ((event, id) => assertSynchronous('onDeliver', onDeliver(event, id))),
   };
 }
+
+/** Default timeout of a confirmation. A caller that waits for handlers gives its own. */
+const deliveryTimeoutMs = 5000;

@@ -140,10 +140,7 @@ export interface EventOptions<In, Out> {
    * @defaultValue none
    */
   readonly version?: string;
-  /**
-   * Makes receivers on a node refuse an event with `incompatible` unless they have at least its version.
-   * @defaultValue false
-   */
+  /** Has no effect: a consumer of a stream always waits for its upgrade, and a subscription gets every event. */
   readonly strictVersions?: boolean;
 }
 
@@ -204,8 +201,8 @@ const anyValue: StandardSchema = { '~standard': { validate: (value) => ({ value 
 /** Implements the methods of `EventDefinition`, untyped. */
 function createMethods(declared: DeclaredEvent, schema: StandardSchema): object {
   const [decode, filter] = [decodeWith(schema), filterWith(schema)];
-  const { topic, version, strictVersions } = declared;
-  const receiver: ReceiverVersion = { pattern: topic.replaceAll(placeholder, '*'), version, strictVersions };
+  const { topic, version } = declared;
+  const receiver: ReceiverVersion = { pattern: topic.replaceAll(placeholder, '*'), version };
   const withVersion = (options?: PublishOptions): PublishOptions | undefined =>
     version === undefined
       ? options

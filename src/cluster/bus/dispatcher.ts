@@ -51,6 +51,10 @@ export interface ObservedPublish {
   readonly receipt: Receipt;
   readonly accepted: readonly EventCopy[];
   readonly refused: readonly EventCopy[];
+  /** Number of groups that miss the event because no member could be chosen. */
+  readonly lostGroups: number;
+  /** Checks whether a node got its copies only for groups, so that other members can take its place. */
+  readonly isOnlyForGroups: (node: string) => boolean;
   /** Chooses new members for groups whose copy certainly never arrived, and sends the event to them. */
   readonly chooseOtherMembers: (groups: readonly string[], excludedNodes: ReadonlySet<string>) => RetryResult;
 }
@@ -58,6 +62,8 @@ export interface ObservedPublish {
 /** The result of choosing new group members. */
 export interface RetryResult {
   readonly sent: SendResult;
+  /** Number of groups for which a new member was chosen. */
+  readonly groups: number;
   /** True when a member on this node was chosen; `done` opens when its handler is done. */
   readonly isLocal: boolean;
   readonly done: Barrier | undefined;
@@ -84,12 +90,12 @@ export class Dispatcher {
     this.#plainMetadata = { headers: noHeaders, source: deps.self.name, expiresAt: undefined };
   }
 
-  /** Dispatches an event. `onSent` gets the copies for other nodes before any local handler runs. */
-  dispatch(event: RoutedEvent, value: unknown, onSent?: (sent: SendResult) => void): Receipt {
+  /** Dispatches an event. `onSent` gets the copies for other nodes, and the number of groups without a member. */
+  dispatch(event: RoutedEvent, value: unknown, onSent?: (sent: SendResult, lostGroups: number) => void): Receipt {
     const { recipients, route } = event;
     const chosen = this.#deps.election.chooseMembers(event);
     const sent = route === undefined || route.empty ? nothingSent : this.#send(event, value, route, chosen.remote);
-    onSent?.(sent);
+    onSent?.(sent, chosen.dropped);
     const expected = recipients.receipt.local + chosen.local.length;
     let local = 0;
     if (expected > 0) {
@@ -103,9 +109,16 @@ export class Dispatcher {
   /** Dispatches an event that has an `observer`, and returns what that needs to track the copies. */
   dispatchObserved(event: RoutedEvent, value: unknown): ObservedPublish {
     let sent = nothingSent;
-    const receipt = this.dispatch(event, value, (result) => void (sent = result));
+    let lostGroups = 0;
+    const receipt = this.dispatch(event, value, (result, lostCount) => {
+      sent = result;
+      lostGroups = lostCount;
+    });
     return {
       receipt,
+      lostGroups,
+      isOnlyForGroups: (node) =>
+        event.route === undefined || this.#deps.outlet?.hasUngrouped(event.route, node) !== true,
       accepted: sent.accepted,
       refused: sent.refused,
       chooseOtherMembers: (groups, excludedNodes) => this.#dispatchToGroups(event, value, groups, excludedNodes),
@@ -126,11 +139,12 @@ export class Dispatcher {
     const { sent, isLocal, done } = this.#dispatchToGroups(event, value, [group], new Set());
     // The barriers are countdown latches. If a member on this node was chosen, it has a new barrier: keep the caller's
     // closed until that one opens, and release the count with which the new one started.
-    observer.done?.hold();
-    done?.whenOpen(() => observer.done?.settle(done.failed === 0));
+    if (done !== undefined) observer.done?.include(done);
     done?.settle(true);
     return {
       receipt: { ...emptyReceipt, local: Number(isLocal), nodes: sent.nodes },
+      lostGroups: 0,
+      isOnlyForGroups: () => true,
       accepted: sent.accepted,
       refused: sent.refused,
       chooseOtherMembers: (groups, lost) => this.#dispatchToGroups(event, value, groups, lost),
@@ -181,14 +195,14 @@ export class Dispatcher {
     const matched = this.#matchGroups(event, outlet, new Set(groups));
     const chosen = election.chooseMembers(matched, excludedNodes);
     const sent = chosen.remote === undefined ? nothingSent : this.#send(event, value, undefined, chosen.remote);
-    if (chosen.local.length === 0) return { sent, isLocal: false, done: undefined };
+    if (chosen.local.length === 0) return { sent, groups: chosen.groups, isLocal: false, done: undefined };
     // The barrier of the first attempt may already be open.
-    const done = event.observer?.done === undefined ? undefined : new Barrier();
+    const done = event.observer?.done && new Barrier(event.observer.done.isPaced);
     const localEvent = new SharedEvent(event.topic, value, this.metadataOf(event.options));
     // The current async context belongs to whatever reported the failure of the first member, not to the publisher. The
     // new handler must not inherit it.
     const isLocal = runOutside(() => delivery.deliver(matched.recipients, chosen.local, localEvent, done)) > 0;
-    return { sent, isLocal, done };
+    return { sent, groups: chosen.groups, isLocal, done };
   }
 
   /** Looks up the current members of the named groups, and omits all other subscriptions. */
@@ -211,12 +225,14 @@ type UnroutedEvent = Omit<RoutedEvent, 'recipients' | 'route'>;
 
 const nothingSent: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [] };
 
-const nothingRetried: RetryResult = { sent: nothingSent, isLocal: false, done: undefined };
+const nothingRetried: RetryResult = { sent: nothingSent, groups: 0, isLocal: false, done: undefined };
 
 /** The result for a confirmed event that a hook has dropped, or that has expired. */
 export const nothingPublished: ObservedPublish = {
   receipt: emptyReceipt,
   accepted: [],
   refused: [],
+  lostGroups: 0,
+  isOnlyForGroups: () => true,
   chooseOtherMembers: () => nothingRetried,
 };

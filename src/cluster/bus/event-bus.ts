@@ -14,7 +14,6 @@ import type {
   BusSubscription,
   PublishOptions,
   Receipt,
-  RequestManyOptions,
   RequestOptions,
   RespondContext,
   SubscribeOptions,
@@ -23,8 +22,9 @@ import type {
 import type { Explanation } from './explain.ts';
 import type { BusHooks } from './hooks.ts';
 import type { BusLinkInfo } from './link-info.ts';
+import type { PublishFromOptions, TapOptions } from './method-fields.ts';
 import type { BusObservable } from './observe.ts';
-import type { EventSource, PublishFromOptions, PublishFromReport } from './publish-from.ts';
+import type { EventSource, PublishFromReport } from './publish-from.ts';
 
 /**
  * The event bus of one node, with RxJS. `BusApi` describes the shared methods; this interface adds more for programs.
@@ -32,13 +32,6 @@ import type { EventSource, PublishFromOptions, PublishFromReport } from './publi
 export interface EventBus extends BusApi {
   /** The events of some patterns as a cold Observable; see `BusObservable`. */
   observe(patterns: string | readonly string[], options?: SubscribeOptions): BusObservable;
-  /**
-   * Like `BusApi.request`. An AbortSignal cancels the request: responders are notified, and the promise rejects with
-   * `cancelled`.
-   */
-  request(topic: string, value: unknown, options?: BusRequestOptions): Promise<BusEvent>;
-  /** Like `BusApi.requestMany`, with an AbortSignal. */
-  requestMany(topic: string, value: unknown, options?: BusRequestManyOptions): AsyncIterable<BusEvent>;
   /** Like `BusApi.respond`; the handler also gets an AbortSignal. */
   respond(
     patterns: string | readonly string[],
@@ -48,10 +41,10 @@ export interface EventBus extends BusApi {
   /** Publishes several values on one topic, in order. Returns the sum of the receipts. */
   publishMany(topic: string, values: Iterable<unknown>, options?: PublishOptions): Receipt;
   /**
-   * Publishes the values of a source. An AsyncIterable, or a source made by `fromCredit`, is read only while every
-   * `block` subscription of the topic has capacity, here and on other nodes. An Observable cannot wait, so it needs a
-   * policy that may drop. Resolves when the source ends. When publishing fails, the source is closed and the promise
-   * rejects.
+   * Publishes the values of a source at the pace of the slowest subscriber, and resolves when all are confirmed as by
+   * `publishConfirmed`. An Observable cannot wait, so its values are queued. At the first failure, the source is closed
+   * and the promise rejects. If an event was not confirmed, `details.index` of the error is its position in the source,
+   * and all earlier ones are confirmed.
    */
   publishFrom(topic: string, source: EventSource, options?: PublishFromOptions): Promise<PublishFromReport>;
   /**
@@ -69,15 +62,9 @@ export interface EventBus extends BusApi {
   explain(topic: string): Explanation;
   /**
    * Watches the events of a pattern, wherever they are published, as a cold Observable. `sample` is the share to show,
-   * from 0 to 1. All matching events travel to this node; a slow observer loses events and slows nobody down.
+   * from 0 to 1. All matching events travel to this node; no publisher waits for a tap, or counts it as a subscriber.
    */
-  tap(
-    pattern: string,
-    options?: {
-      /** The share of the events to show, from 0 to 1. @defaultValue 1 */
-      readonly sample?: number;
-    },
-  ): Observable<BusEvent>;
+  tap(pattern: string, options?: TapOptions): Observable<BusEvent>;
   /** All subscriptions of this node, with their counters. */
   subscriptions(): readonly SubscriptionInfo[];
   /** Counters of the event channels (*lanes*) to and from each known node. When a node stalls, its `inFlight` grows. */
@@ -85,16 +72,7 @@ export interface EventBus extends BusApi {
 }
 
 /** Options of `request`. */
-export interface BusRequestOptions extends RequestOptions {
-  /** Cancels the request, here and at the responders. */
-  readonly signal?: AbortSignal;
-}
-
-/** Options of `requestMany`. */
-export interface BusRequestManyOptions extends RequestManyOptions {
-  /** Cancels the request, here and at the responders. */
-  readonly signal?: AbortSignal;
-}
+export type BusRequestOptions = RequestOptions;
 
 /** What a responder gets besides the event. */
 export interface BusRespondContext extends RespondContext {
@@ -155,6 +133,8 @@ export interface EventBusDeps {
   readonly metrics?: Metrics;
   /** @internal Limits the memory of responders that are still running after their requester has gone. */
   readonly late?: LateHandlers | undefined;
+  /** @internal The heap limit from which the memory of the queues is derived. @defaultValue that of this process */
+  readonly heapLimitBytes?: number | undefined;
   /** @internal Makes the errors of this node's responders look like those of other nodes. */
   readonly origin?: ErrorOrigin;
 }

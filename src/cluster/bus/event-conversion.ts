@@ -47,6 +47,4 @@ export interface ReceiverVersion {
   /** The topic of the definition, with `*` for each placeholder. */
   readonly pattern: string;
   readonly version: string | undefined;
-  /** True if the receiver refuses an event whose version its own does not satisfy. */
-  readonly strictVersions: boolean | undefined;
 }

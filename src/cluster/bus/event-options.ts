@@ -1,29 +1,18 @@
 import { ClusterError } from '../../base/errors.ts';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.ts';
-import { checkNumber, optionError } from '../../base/option-checks.ts';
+import { headersBytesMax, headersMax } from '../../base/limits.ts';
+import { optionError } from '../../base/option-checks.ts';
 import { utf8Length } from '../../base/text.ts';
 import type { PublishOptions } from './api.ts';
 import { bypassHeader } from './bypass-mark.ts';
 
-/** Names of the options that every published event may have. */
-export const eventOptionNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
-
 /**
- * Validates the options in `eventOptionNames`. Throws `invalid-options`, or `too-large` beyond a limit of
- * `base/limits.ts`.
+ * Checks the key and headers of an event. Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
  */
-export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: PublishOptions): void {
-  if (exceptGroups !== undefined && !Array.isArray(exceptGroups)) {
-    throw optionError('exceptGroups', 'give a list of names', exceptGroups);
+export function checkEventOptions({ key, headers }: PublishOptions): void {
+  if (key !== undefined && !isWithinByteLimit(key)) {
+    throw new ClusterError('too-large', `key: at most ${headersBytesMax} bytes are allowed`);
   }
-  if (ttlMs !== undefined) checkNumber('ttlMs', ttlMs, 0, waitMaxMs);
-  if (key !== undefined) checkKey(key);
   if (headers !== undefined) checkHeaders(headers);
-}
-
-function checkKey(key: string): void {
-  if (typeof key !== 'string') throw optionError('key', 'give a string', key);
-  if (!isWithinByteLimit(key)) throw new ClusterError('too-large', `key: at most ${headersBytesMax} bytes are allowed`);
 }
 
 function isWithinByteLimit(text: string): boolean {
@@ -31,10 +20,7 @@ function isWithinByteLimit(text: string): boolean {
   return text.length * 3 <= headersBytesMax || utf8Length(text) <= headersBytesMax;
 }
 
-function checkHeaders(headers: Readonly<Record<string, string>> | null): void {
-  if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) {
-    throw optionError('headers', 'give an object of strings', headers);
-  }
+function checkHeaders(headers: Readonly<Record<string, string>>): void {
   if (headers[bypassHeader] !== undefined) {
     throw optionError('headers', 'give no header that the bus uses itself', bypassHeader);
   }

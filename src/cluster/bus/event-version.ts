@@ -5,7 +5,6 @@
  */
 import type { Clock, MonotonicMs } from '../../base/clock.ts';
 import { BoundedMap } from '../../base/collections/bounded-map.ts';
-import { ClusterError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { busRootOf, findBusTenant } from '../../base/tenant-names.ts';
 import { topicToSegments } from '../../base/topic.ts';
@@ -53,13 +52,6 @@ export function canRead(subscribed: string | undefined, published: string): bool
   return subscribed !== undefined && satisfiesVersion(subscribed, published);
 }
 
-const refusals = new WeakSet<Error>();
-
-/** Whether a receiver with `strictVersions` has refused an event with this error, so that its handler has not run. */
-export function isVersionRefusal(error: Error): boolean {
-  return refusals.has(error);
-}
-
 interface RecentMismatch {
   readonly mismatch: VersionMismatch;
   seenAt: MonotonicMs;
@@ -85,23 +77,15 @@ export class VersionMismatches {
   }
 
   /**
-   * Records an event that the receiver may not fully understand. Throws `incompatible` if the receiver refuses it.
-   * `hasEnded` says whether the receiver has stopped, which ends its mismatch.
+   * Records an event that the receiver may not fully understand. `hasEnded` says whether the receiver has stopped,
+   * which ends its mismatch.
    */
-  check({ pattern, version, strictVersions }: ReceiverVersion, { headers }: BusEvent, hasEnded?: () => boolean): void {
+  check({ pattern, version }: ReceiverVersion, { headers }: BusEvent, hasEnded?: () => boolean): void {
     const published = headers[versionHeader]?.split(' ', 1)[0];
     if (published === undefined || canRead(version, published)) return;
     // Rules and handlers may copy the headers of an event to another one, to which the version does not apply.
     if (headers[versionHeader] !== `${published} ${pattern}`) return;
-    const subscribed = version ?? 'none';
-    this.#record({ event: pattern, published, subscribed }, hasEnded);
-    if (!strictVersions) return;
-    const error = new ClusterError(
-      'incompatible',
-      `${pattern} has version ${published}, but its receiver has ${subscribed}`,
-    );
-    refusals.add(error);
-    throw error;
+    this.#record({ event: pattern, published, subscribed: version ?? 'none' }, hasEnded);
   }
 
   /** Returns the conversion in the options of a stream's reader, extended by `check`. */

@@ -138,7 +138,10 @@ export class LocalDelivery {
   }
 
   #defer(deferred: DeferredDelivery): number {
-    if (!this.#deferred.push(deferred)) return 0;
+    if (!this.#deferred.push(deferred)) {
+      deferred.done?.addDrop();
+      return 0;
+    }
     deferred.done?.hold();
     return deferred.recipients.receipt.local + deferred.chosen.length;
   }
@@ -167,12 +170,13 @@ function deliverNow(
   if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
   let acceptedCount = 0;
   const { only: soleUngrouped } = recipients;
-  if (soleUngrouped !== undefined) acceptedCount = soleUngrouped.offer(event, undefined, done) ? 1 : 0;
+  if (soleUngrouped !== undefined) acceptedCount = offer(soleUngrouped, event, done) ? 1 : 0;
   else acceptedCount = offerEach(recipients.plain, event, done);
-  for (let index = 0; index < chosen.length; index += 1) {
-    if (chosen[index]?.offer(event, undefined, done) === true) acceptedCount += 1;
-  }
-  return acceptedCount;
+  return chosen.length === 0 ? acceptedCount : acceptedCount + offerEach(chosen, event, done);
+}
+
+function offer(subscriber: Subscriber, event: SharedEvent, done: Barrier | undefined): boolean {
+  return done === undefined ? subscriber.offer(event) : subscriber.offerConfirmed(event, done);
 }
 
 /**
@@ -189,7 +193,8 @@ function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: 
 function offerEach(subscribers: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
   let acceptedCount = 0;
   for (let index = 0; index < subscribers.length; index += 1) {
-    if (subscribers[index]?.offer(event, undefined, done) === true) acceptedCount += 1;
+    const subscriber = subscribers[index];
+    if (subscriber !== undefined && offer(subscriber, event, done)) acceptedCount += 1;
   }
   return acceptedCount;
 }
@@ -205,36 +210,22 @@ function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: B
   let priority: number | undefined;
   for (const subscriber of sorted) {
     if (tier === undefined || subscriber.options.priority !== priority) {
-      closeTier(tier, done);
+      // A barrier starts with one count, so that it cannot open before its whole tier was offered the event.
+      tier?.settle(true);
       previousTier = tier;
       tier = new Barrier();
-      if (previousTier !== undefined) openAfter(tier, previousTier);
+      // The tier finishes after the previous one, even if none of its subscriptions accepts the event.
+      if (previousTier !== undefined) tier.include(previousTier);
       priority = subscriber.options.priority;
     }
-    if (subscriber.offer(event, previousTier, tier)) acceptedCount += 1;
+    const isAccepted =
+      done === undefined
+        ? subscriber.offer(event, previousTier, tier)
+        : subscriber.offerConfirmed(event, done, previousTier, tier);
+    if (isAccepted) acceptedCount += 1;
   }
-  closeTier(tier, done);
+  tier?.settle(true);
   return acceptedCount;
-}
-
-/**
- * Called when all subscriptions of a tier have been offered the event. A barrier starts with one count, so that it
- * cannot open early. This releases that count, and makes the publisher's barrier wait for the tier and take over its
- * result.
- */
-function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
-  if (tier === undefined) return;
-  done?.hold();
-  if (done !== undefined) {
-    tier.whenOpen(() => (tier.hasDropped ? done.failAsDropped() : done.settle(tier.failed === 0)));
-  }
-  tier.settle(true);
-}
-
-/** Makes a tier finish after the previous one, even if none of its subscriptions accepted the event. */
-function openAfter(tier: Barrier, previousTier: Barrier): void {
-  tier.hold();
-  previousTier.whenOpen(() => tier.settle(true));
 }
 
 function byPriority(left: Subscriber, right: Subscriber): number {

@@ -2,8 +2,9 @@ import { Observable } from 'rxjs/internal/Observable';
 import { ClusterError } from '../../base/errors.ts';
 import type { NodeContexts } from '../rpc/node-contexts.ts';
 import { findConversion } from './event-conversion.ts';
+import { readyOptions } from './method-fields.ts';
 import { createSubscriptionFilter } from './subscription-filter.ts';
-import type { BusEvent, BusSubscription, EventHandler, OnlyValues, SubscribeOptions } from './api.ts';
+import type { BusEvent, BusSubscription, EventHandler, OnlyValues, ReadyOptions, SubscribeOptions } from './api.ts';
 
 /**
  * The events of some patterns as a cold Observable: each observer has its own subscription on the bus. An Observable
@@ -11,19 +12,14 @@ import type { BusEvent, BusSubscription, EventHandler, OnlyValues, SubscribeOpti
  */
 export interface BusObservable extends Observable<BusEvent> {
   /** Resolves when all current subscriptions are known; see `BusSubscription.ready`. */
-  ready(options?: {
-    /** Who must know the subscriptions: this node, or every live peer. */
-    readonly scope?: 'local' | 'cluster';
-    /** Maximum time to wait, in milliseconds. */
-    readonly timeoutMs?: number;
-  }): Promise<void>;
+  ready(options?: ReadyOptions): Promise<void>;
   /** Replaces the patterns and the set of `only` for current and future observers; see `BusSubscription.update`. */
   update(patterns: string | readonly string[], only?: OnlyValues): void;
   /** Completes all observers. */
   stop(): void;
 }
 
-/** Opens a subscription. `onEnd` is called when the bus stops or the `error` policy ends the subscription. */
+/** Opens a subscription. `onEnd` is called when the bus, the signal or the `error` policy ends the subscription. */
 export type OpenSubscription = (
   patterns: string | readonly string[],
   handler: EventHandler,
@@ -65,8 +61,9 @@ export function createObservable(
   });
   // With request contexts, `guard` keeps RxJS operators from processing one event in the context of another.
   return Object.assign(contexts?.observed.guard(observable) ?? observable, {
-    async ready(readyOptions?: Parameters<BusSubscription['ready']>[0]): Promise<void> {
-      await Promise.all([...activeObservers].map(({ subscription }) => subscription.ready(readyOptions)));
+    async ready(given?: ReadyOptions): Promise<void> {
+      const read = readyOptions.read('ready', given);
+      await Promise.all([...activeObservers].map(({ subscription }) => subscription.ready(read)));
     },
     update(next: string | readonly string[], only?: OnlyValues): void {
       // Called only to validate, so that invalid patterns throw even while there is no observer.

@@ -32,14 +32,14 @@ export const eventBusFields = fields({
 export const clusterBusFields = fields({
   /**
    * Maximum number of unacknowledged events per peer, whether in flight or waiting for a reconnect or a slow link.
-   * Further events are dropped, and both publisher and subscriber are notified.
+   * By default, `windowMax` is reached first.
    */
-  windowEventsMax: count({ defaultValue: 16_384, min: 64, max: 1_048_576 }),
+  windowEventsMax: count({ defaultValue: 1_048_576, min: 64, max: 1_048_576 }),
   /**
-   * Maximum size of the unacknowledged events per peer. A larger value survives longer interruptions and needs more
-   * memory for each peer.
+   * Maximum size of the unacknowledged events per peer. Further events are dropped, and both publisher and subscriber
+   * are notified. A larger value takes larger bursts, survives longer interruptions, and needs more memory for each peer.
    */
-  windowBytesMax: size({ defaultValue: '8MiB', min: '64KiB', max: '1GiB' }),
+  windowBytesMax: size({ defaultValue: '32MiB', min: '64KiB', max: '1GiB' }),
   /**
    * Maximum number of pending events for each subscription with `overflow: 'block'` on a peer. Beyond it, `publish`
    * drops events and `publishFrom` waits.

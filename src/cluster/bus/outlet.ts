@@ -29,6 +29,8 @@ export interface Outlet {
    * in `bypassed`.
    */
   hasReceivers(route: Route, bypassed: readonly string[]): boolean;
+  /** Checks whether a node of the route has a subscription outside groups. */
+  hasUngrouped(route: Route, node: string): boolean;
   /** Queues one copy for each node of the route, with the groups that the node was chosen for. */
   send(message: Outgoing): SendResult;
   /**
@@ -170,6 +172,8 @@ export interface Outgoing {
  */
 export interface ConfirmListener {
   readonly level: ConfirmLevel;
+  /** True if the publisher limits the number of its unconfirmed events. */
+  readonly isPaced?: boolean;
   settle(copy: EventCopy, outcome: ConfirmOutcome): void;
   /** Called when the event is sent to `node` again after a lost link. */
   resent(node: string): void;
@@ -179,10 +183,12 @@ export interface ConfirmListener {
 
 /**
  * The outcome for one copy. `unsent`: the node certainly never got it. `handler-dropped`: the node got it, but one of
- * its subscriptions dropped it. `invalid`: the node's handlers can never accept it.
+ * its subscriptions dropped it. `invalid`: the node's handlers can never accept it. `unwanted`: the node has no
+ * subscription for it any more, or only a tap.
  */
 export type ConfirmOutcome =
   | 'confirmed'
+  | 'unwanted'
   | 'unsent'
   | 'handler-dropped'
   | 'invalid'

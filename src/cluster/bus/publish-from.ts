@@ -1,52 +1,33 @@
 /**
- * Implements `bus.publishFrom`, which publishes the values of a source with backpressure. A topic has *capacity* while
- * its subscriptions with `overflow: 'block'` can take another event. An async iterable or a *credit source* (a producer
- * from `fromCredit`, which sends only as many values as were requested) is read only then. An Observable cannot be
- * paused, so its values are queued.
+ * Implements `bus.publishFrom`, which publishes the values of a source with backpressure, and has each one confirmed.
+ * There is *capacity* while the `ConfirmWindow` is not full, and the lanes to other nodes and the subscriptions with
+ * `overflow: 'block'` can take another event. An async iterable or a *credit source* (a producer from `fromCredit`, which
+ * sends only as many values as were requested) is read only then. An Observable cannot be paused, so its values are
+ * queued.
  */
 import type { Observable } from 'rxjs';
-import type { Clock } from '../../base/clock.ts';
+import { onAbort } from '../../base/abort-listener.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { Unlisten } from '../../base/listeners.ts';
-import {
-  checkFlag,
-  checkInteger,
-  checkNumber,
-  checkOptionNames,
-  checkWord,
-  optionError,
-} from '../../base/option-checks.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { Pending } from '../../base/pending.ts';
 import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
+import type { Resolved } from '../../config/field.ts';
 import { captureContext } from '../../io/nodejs/async-context.ts';
-import type { OverflowPolicy, PublishOptions, Receipt } from './api.ts';
+import type { ConfirmReport, OverflowPolicy, Receipt } from './api.ts';
 import type { CreditSource } from '../rpc/credit-source.ts';
+import { ConfirmWindow, type ConfirmWindowDeps } from './confirm-window.ts';
 import { readCredit } from './credit-reader.ts';
-import { checkEventOptions, eventOptionNames } from './event-options.ts';
+import { type publishFromOptions, queueLimit } from './method-fields.ts';
+import { estimateEventBytes } from './queue-budget.ts';
 import { closeSource, type Failure, SourceReader } from './source-reader.ts';
-import { overflowPolicies, queueLimit } from './subscribe-options.ts';
+import { namedPolicyQueueMax } from './subscribe-options.ts';
+import { createUnconfirmedError } from './unconfirmed.ts';
 
 /** A source of events: an iterable that is read, a source that is driven by credit, or an Observable that pushes. */
 export type EventSource = AsyncIterable<unknown> | CreditSource<unknown> | Observable<unknown>;
 
-/** Options of `publishFrom`. */
-export interface PublishFromOptions extends PublishOptions {
-  /**
-   * Pauses the source while nobody is subscribed to the topic, here or on another node. An Observable is subscribed to
-   * when the first subscription appears, and then keeps running. @defaultValue false: values without subscribers are
-   * lost
-   */
-  readonly waitForSubscribers?: boolean;
-  /**
-   * What happens to values of an Observable while a `block` subscription has no capacity. `block` is refused here.
-   * @defaultValue 'error'
-   */
-  readonly overflow?: OverflowPolicy;
-  /**
-   * For an Observable: values that may wait. For a credit source: values to request in advance. From 1 to 10,000,000.
-   * @defaultValue 1024, and 64 for a credit source
-   */
-  readonly queueMax?: number;
-}
+type SourceOptions = Resolved<typeof publishFromOptions>;
 
 /** The result of `publishFrom`. */
 export interface PublishFromReport {
@@ -58,11 +39,9 @@ export interface PublishFromReport {
 }
 
 /** The bus operations that `publishFrom` uses, bound to one topic. */
-export interface PublishFromTarget {
-  readonly clock: Clock;
-  /** Why the bus has stopped; `undefined` while it runs. */
-  readonly stopReason: string | undefined;
-  publish(value: unknown): Receipt;
+export interface PublishFromTarget extends Pick<ConfirmWindowDeps, 'clock' | 'publish'> {
+  readonly topic: string;
+  readonly options: SourceOptions;
   /** True when the next value may be published. */
   hasCapacity(): boolean;
   /** Calls `run` once when there may be capacity. */
@@ -73,182 +52,158 @@ export interface PublishFromTarget {
   whenSubscribed(run: () => void): void;
   /** Calls `run` with the reason when the bus stops. The returned function stops listening. */
   whenStopped(run: (reason: string) => void): Unlisten;
+  /** Returns why the bus has stopped, or `undefined` while it runs. */
+  findStopReason(): string | undefined;
+}
+
+/** Takes the values of a source, and learns how it has ended. */
+interface ValueSink extends Pick<
+  PublishFromTarget,
+  'clock' | 'hasCapacity' | 'whenCapacity' | 'hasSubscribers' | 'whenSubscribed'
+> {
+  /** Publishes one value. */
+  take(value: unknown): void;
+  /** The source has ended, and `overflow` has dropped this many of its values. */
+  complete(dropped: number): void;
+  fail(error: unknown): void;
+}
+
+/** Passes the values of a source to a `ValueSink`. */
+interface Feed {
+  start(): void;
+  close(): void;
 }
 
 /**
- * Publishes all values of a source, and resolves when it has ended. If publishing fails, closes the source and rejects.
+ * Publishes all values of a source, and resolves when they are confirmed. At the first failure, closes the source and
+ * rejects. `createTarget` throws if the options are invalid or the bus has stopped.
  */
 export async function publishFrom(
-  target: PublishFromTarget,
   source: EventSource,
-  options: PublishFromOptions,
+  createTarget: () => PublishFromTarget,
 ): Promise<PublishFromReport> {
   checkSource(source);
-  const sums = { published: 0, local: 0, nodes: 0, groups: 0, dropped: 0 };
-  const publishValue = (value: unknown): void => {
-    const receipt = target.publish(value);
-    sums.published += 1;
-    sums.local += receipt.local;
-    sums.nodes += receipt.nodes;
-    sums.groups += receipt.groups;
-    sums.dropped += receipt.dropped;
+  const target = openTarget(source, createTarget);
+  const { topic, options } = target;
+  const outcome = new Pending<number>();
+  const fail = (error: unknown): void => {
+    outcome.reject(error);
+    window.close();
+    feed.close();
   };
-  const droppedAtSource = isPulled(source)
-    ? await publishPulled(target, source, options, publishValue)
-    : await publishPushed(target, source, options, publishValue);
-  const { published, ...receipt } = sums;
-  return { published, droppedAtSource, receipt };
-}
-
-/**
- * Reads a source that can be paused, and publishes each value with `publishValue`. Resolves with the number of dropped
- * values, which is always 0.
- */
-async function publishPulled(
-  target: PublishFromTarget,
-  source: PulledSource,
-  options: PublishFromOptions,
-  publishValue: (value: unknown) => void,
-): Promise<number> {
-  let values: AsyncIterable<unknown> | undefined;
+  const onUnconfirmed = (report: ConfirmReport, index: number): void => {
+    const details = { ...report, index };
+    fail(createUnconfirmedError(topic, details, target.findStopReason()));
+  };
+  const window = new ConfirmWindow({ ...target, timeoutMs: options.timeoutMs, onUnconfirmed });
+  const complete = (dropped: number): void => {
+    if (window.isConfirmed) outcome.resolve(dropped);
+    else window.whenProgress(() => complete(dropped));
+  };
+  const sink: ValueSink = {
+    ...target,
+    take: (value) => window.add(value),
+    hasCapacity: () => window.hasCapacity && target.hasCapacity(),
+    whenCapacity: (run) => (window.hasCapacity ? target.whenCapacity(run) : window.whenProgress(run)),
+    complete,
+    fail,
+  };
+  const feed = isPulled(source) ? createPulledFeed(source, sink, options) : new PushedFeed(source, sink, options);
+  const unlistenStop = target.whenStopped((reason) => fail(new ClusterError('stopped', reason)));
+  const unlistenAbort = options.signal && onAbort(options.signal, fail);
   try {
-    checkPublishFromOptions(options);
-    if (target.stopReason !== undefined) throw new ClusterError('stopped', target.stopReason);
-    values = toAsyncIterable(source, options);
+    feed.start();
+    const droppedAtSource = await outcome.promise;
+    return { published: window.published, droppedAtSource, receipt: window.receipt };
   } finally {
+    window.close();
+    unlistenStop();
+    unlistenAbort?.();
+  }
+}
+
+function openTarget(source: EventSource, createTarget: () => PublishFromTarget): PublishFromTarget {
+  try {
+    return createTarget();
+  } catch (error) {
     // This call owns the source, so close it even if the options are invalid.
-    if (values === undefined && isAsyncIterable(source)) void closeSource(source);
+    if (isAsyncIterable(source)) void closeSource(source);
+    throw error;
   }
-  return readWithBackpressure(target, values, publishValue, options.waitForSubscribers === true);
 }
 
-function readWithBackpressure(
-  target: PublishFromTarget,
-  values: AsyncIterable<unknown>,
-  publishValue: (value: unknown) => void,
-  needsSubscribers: boolean,
-): Promise<number> {
-  const whenReady = (): Promise<void> | undefined => {
-    if (needsSubscribers && !target.hasSubscribers()) return new Promise((ready) => target.whenSubscribed(ready));
-    return target.hasCapacity() ? undefined : new Promise((ready) => target.whenCapacity(ready));
-  };
-  return new Promise((resolve, reject) => {
-    const onEnd = (failure: Failure | undefined): void => {
-      unlisten();
-      if (failure === undefined) resolve(0);
-      else reject(failure.error);
-    };
-    const reader = new SourceReader(target.clock, values, { whenReady, take: publishValue, onEnd });
-    const unlisten = target.whenStopped((reason) => {
-      reader.close();
-      onEnd({ error: new ClusterError('stopped', reason) });
-    });
-    reader.start();
+/** Reads a source that can be paused. */
+function createPulledFeed(source: PulledSource, sink: ValueSink, options: SourceOptions): Feed {
+  const { queueMax = 64, waitForSubscribers } = options;
+  return new SourceReader(sink.clock, isAsyncIterable(source) ? source : readCredit(source, queueMax), {
+    whenReady: () => {
+      if (waitForSubscribers && !sink.hasSubscribers()) return new Promise((ready) => sink.whenSubscribed(ready));
+      return sink.hasCapacity() ? undefined : new Promise((ready) => sink.whenCapacity(ready));
+    },
+    take: (value) => sink.take(value),
+    onEnd: (failure: Failure | undefined) => (failure === undefined ? sink.complete(0) : sink.fail(failure.error)),
   });
 }
 
 /**
- * Subscribes to an Observable, and publishes each value with `publishValue`. Resolves with the number of dropped
- * values.
- */
-async function publishPushed(
-  target: PublishFromTarget,
-  source: Observable<unknown>,
-  options: PublishFromOptions,
-  publishValue: (value: unknown) => void,
-): Promise<number> {
-  checkPublishFromOptions(options);
-  if (target.stopReason !== undefined) throw new ClusterError('stopped', target.stopReason);
-  const overflow = options.overflow ?? 'error';
-  checkWord('overflow', overflow, overflowPolicies);
-  if (overflow === 'block') {
-    throw new ClusterError('invalid-options', 'overflow: an Observable cannot wait; give an AsyncIterable');
-  }
-  const queueMax = overflow === 'latest' ? 1 : (options.queueMax ?? 1024);
-  checkNumber('queueMax', queueMax, 1, queueLimit);
-  return new Promise((resolve, reject) => {
-    const deps = {
-      target,
-      take: publishValue,
-      resolve: (dropped: number) => {
-        unlisten();
-        resolve(dropped);
-      },
-      reject: (error: unknown) => {
-        unlisten();
-        reject(error);
-      },
-    };
-    const pushed = new PushedSource(deps, overflow, queueMax);
-    const unlisten = target.whenStopped((reason) => pushed.stop(reason));
-    if (options.waitForSubscribers === true) pushed.subscribeWhenNeeded(source);
-    else pushed.subscribe(source);
-  });
-}
-
-interface PushedSourceDeps {
-  readonly target: PublishFromTarget;
-  /** Publishes one value. */
-  readonly take: (value: unknown) => void;
-  readonly resolve: (dropped: number) => void;
-  readonly reject: (error: unknown) => void;
-}
-
-/**
- * Publishes the values of an Observable. An Observable cannot be paused, so while the topic has no capacity, values
- * wait in a bounded queue with an overflow policy. The caller's promise resolves when the source has completed and the
- * queue is empty.
+ * Passes on the values of an Observable. An Observable cannot be paused, so while there is no capacity, values wait in a
+ * bounded queue with an overflow policy. The feed completes when the source has completed and the queue is empty.
  *
- * RxJS and other subscriptions call into this class and must not see its errors, such as a stopped bus. An error ends
- * the subscription and rejects the caller's promise.
+ * RxJS and other subscriptions call into this class and must not see its errors, such as a stopped bus. They go to the
+ * sink, which closes the feed.
  */
-class PushedSource {
-  readonly #deps: PushedSourceDeps;
+class PushedFeed implements Feed {
+  readonly #source: Observable<unknown>;
+  readonly #sink: ValueSink;
   readonly #overflow: OverflowPolicy;
-  readonly #queue: BoundedQueue<unknown>;
+  readonly #waitsForSubscribers: boolean;
+  readonly #queue: BoundedQueue<{ readonly value: unknown; readonly bytes: number }>;
+  #queuedBytes = 0;
   #subscription: { unsubscribe(): void } | undefined;
   #dropped = 0;
   readonly #context = captureContext();
   /** True while a `whenCapacity` callback is registered. */
   #isWaiting = false;
   #isComplete = false;
-  #hasFailed = false;
+  #isClosed = false;
 
-  constructor(deps: PushedSourceDeps, overflow: OverflowPolicy, queueMax: number) {
-    this.#deps = deps;
-    this.#overflow = overflow;
-    this.#queue = new BoundedQueue(queueMax);
+  constructor(source: Observable<unknown>, sink: ValueSink, { overflow, queueMax, waitForSubscribers }: SourceOptions) {
+    if (overflow === 'block') {
+      throw new ClusterError('invalid-options', 'overflow: an Observable cannot wait; give an AsyncIterable');
+    }
+    this.#source = source;
+    this.#sink = sink;
+    this.#overflow = overflow ?? 'error';
+    this.#waitsForSubscribers = waitForSubscribers;
+    const defaultQueueMax = overflow === undefined ? queueLimit : namedPolicyQueueMax;
+    this.#queue = new BoundedQueue(overflow === 'latest' ? 1 : (queueMax ?? defaultQueueMax));
   }
 
-  subscribe(source: Observable<unknown>): void {
-    this.#subscription = source.subscribe({
+  start(): void {
+    const sink = this.#sink;
+    this.#runOrFail(() => {
+      if (!this.#waitsForSubscribers || sink.hasSubscribers()) this.#subscribe();
+      // Wait for the end of the turn, so that no event arrives before `subscribe` has returned.
+      else sink.whenSubscribed(() => sink.clock.afterTurn(() => this.#resume(() => this.start())));
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#subscription?.unsubscribe();
+  }
+
+  #subscribe(): void {
+    this.#subscription = this.#source.subscribe({
       next: (value) => this.#runOrFail(() => this.#accept(value)),
-      error: (error: unknown) => this.#deps.reject(error),
+      error: (error: unknown) => this.#sink.fail(error),
       complete: () => {
         this.#isComplete = true;
-        if (this.#queue.size === 0) this.#deps.resolve(this.#dropped);
+        if (this.#queue.size === 0) this.#sink.complete(this.#dropped);
       },
     });
     // A source that emits inside `subscribe` may fail before there is anything to unsubscribe.
-    if (this.#hasFailed) this.#subscription.unsubscribe();
-  }
-
-  /** Subscribes to the source when somebody has subscribed to the topic. */
-  subscribeWhenNeeded(source: Observable<unknown>): void {
-    const { target } = this.#deps;
-    this.#runOrFail(() => {
-      if (target.hasSubscribers()) this.subscribe(source);
-      // Wait for the end of the turn, so that no event arrives before `subscribe` has returned.
-      else {
-        target.whenSubscribed(() => target.clock.afterTurn(() => this.#resume(() => this.subscribeWhenNeeded(source))));
-      }
-    });
-  }
-
-  stop(reason: string): void {
-    this.#runOrFail(() => {
-      throw new ClusterError('stopped', reason);
-    });
+    if (this.#isClosed) this.#subscription.unsubscribe();
   }
 
   /**
@@ -260,62 +215,57 @@ class PushedSource {
   }
 
   #runOrFail(run: () => void): void {
-    if (this.#hasFailed) return;
+    if (this.#isClosed) return;
     try {
       run();
     } catch (error) {
-      this.#hasFailed = true;
-      this.#subscription?.unsubscribe();
-      this.#deps.reject(error);
+      this.#sink.fail(error);
     }
   }
 
   #accept(value: unknown): void {
     const queue = this.#queue;
-    if (queue.size === 0 && this.#deps.target.hasCapacity()) {
-      this.#deps.take(value);
+    if (queue.size === 0 && this.#sink.hasCapacity()) {
+      this.#sink.take(value);
       return;
     }
-    if (queue.size >= queue.max) {
+    while (queue.size >= queue.max || this.#queuedBytes >= sourceQueueBytesMax) {
       this.#dropped += 1;
       if (this.#overflow === 'error') {
-        throw new ClusterError('overflow', `more than ${queue.max} values of the source are waiting`);
+        throw new ClusterError('overflow', `more than ${queue.size} values of the source are waiting`);
       }
       if (this.#overflow === 'drop-newest') return;
-      queue.shift();
+      this.#dequeue();
     }
-    queue.push(value);
+    const bytes = estimateEventBytes(value);
+    queue.push({ value, bytes });
+    this.#queuedBytes += bytes;
     this.#waitForCapacity();
+  }
+
+  #dequeue(): unknown {
+    const queued = this.#queue.shift();
+    this.#queuedBytes -= queued?.bytes ?? 0;
+    return queued?.value;
   }
 
   #waitForCapacity(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
-    this.#deps.target.whenCapacity(() => this.#resume(() => this.#drain()));
+    this.#sink.whenCapacity(() => this.#resume(() => this.#drain()));
   }
 
   #drain(): void {
     this.#isWaiting = false;
-    const { target, take, resolve } = this.#deps;
-    while (this.#queue.size > 0 && target.hasCapacity()) take(this.#queue.shift());
+    const sink = this.#sink;
+    while (this.#queue.size > 0 && sink.hasCapacity()) sink.take(this.#dequeue());
     if (this.#queue.size > 0) this.#waitForCapacity();
-    else if (this.#isComplete) resolve(this.#dropped);
+    else if (this.#isComplete) sink.complete(this.#dropped);
   }
 }
 
-/** Checks all options but `overflow` and `queueMax`, which depend on the source. */
-function checkPublishFromOptions(options: PublishFromOptions): void {
-  checkOptionNames(options, optionNames, 'publishFrom');
-  if (options.waitForSubscribers !== undefined) checkFlag('waitForSubscribers', options.waitForSubscribers);
-  checkEventOptions(options);
-}
-
-const optionNames: ReadonlySet<string> = new Set<keyof PublishFromOptions>([
-  ...eventOptionNames,
-  'overflow',
-  'queueMax',
-  'waitForSubscribers',
-]);
+/** Estimated size of the waiting values of an Observable at which its queue is full. */
+const sourceQueueBytesMax = 64 * 1024 * 1024;
 
 /** Rejects arrays, which need no backpressure. The error points to the method that takes them. */
 function checkSource(source: unknown): void {
@@ -335,12 +285,6 @@ type PulledSource = AsyncIterable<unknown> | CreditSource<unknown>;
 
 function isPulled(source: EventSource): source is PulledSource {
   return isAsyncIterable(source) || isCredit(source);
-}
-
-function toAsyncIterable(source: PulledSource, { queueMax = 64 }: PublishFromOptions): AsyncIterable<unknown> {
-  if (isAsyncIterable(source)) return source;
-  checkInteger('queueMax', queueMax, 1, queueLimit);
-  return readCredit(source, queueMax);
 }
 
 function isAsyncIterable(source: EventSource): source is AsyncIterable<unknown> {

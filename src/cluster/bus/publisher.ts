@@ -16,8 +16,9 @@ import { SharedEvent } from './event.ts';
 import { hasGroupsToChoose } from './group-election.ts';
 import { assertAllowed, assertSynchronous, type BusHooks, type Draft } from './hooks.ts';
 import type { LocalDelivery } from './local-delivery.ts';
+import { draftOptions } from './method-fields.ts';
 import type { Outlet, Route } from './outlet.ts';
-import { checkHookedOptions, checkPublishOptions, noOptions } from './publish-options.ts';
+import { noOptions, readEventOptions } from './publish-options.ts';
 import type { Subscriber } from './subscriber.ts';
 
 export interface PublisherDeps {
@@ -32,7 +33,8 @@ export interface PublisherDeps {
 
 /**
  * The entry for the events that this node publishes. It runs the hooks, looks up the subscriptions on this node (the
- * *recipients*) and on others (the *route*), and passes the event to the `Dispatcher`. It keeps no state between events.
+ * *recipients*) and on others (the *route*), and passes the event to the `Dispatcher`. It keeps no state between events,
+ * and gets options that are already read.
  *
  * Two shortcuts skip the dispatcher for events without hooks and groups:
  * - `#deliverLocally`, if no other node has subscribed.
@@ -60,7 +62,6 @@ export class Publisher {
   }
 
   publish(rawTopic: string, value: unknown, options: PublishOptions): Receipt {
-    if (options !== noOptions) checkPublishOptions(options);
     if (this.#hasHooks) {
       const draft = this.#runHooks(rawTopic, value, options);
       return draft === undefined ? emptyReceipt : this.#dispatchIfSubscribed(this.#route(draft), draft.value);
@@ -80,7 +81,6 @@ export class Publisher {
 
   /** Publishes an event to every subscription that shares at least one topic with the pattern. */
   broadcast(pattern: string, value: unknown, options: PublishOptions): Receipt {
-    if (options !== noOptions) checkPublishOptions(options);
     const patterns = parsePattern(pattern);
     // The hook gets each alternative in normal form, so that another spelling cannot bypass it.
     for (const { text } of patterns) this.#assertAllowed('broadcast', text);
@@ -96,7 +96,6 @@ export class Publisher {
    * retried, and they must not get it from the bus as well.
    */
   publishWithBypass(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
-    checkHookedOptions(options);
     const draft = this.#runHooks(topic, value, options);
     if (draft === undefined) return emptyReceipt;
     const evaluated = this.#evaluate(draft.value);
@@ -169,8 +168,8 @@ export class Publisher {
     this.#assertAllowed('publish', draft.topic);
     if (this.#deps.hooks.onPublish === undefined) return draft;
     const changed = assertSynchronous('onPublish', this.#deps.hooks.onPublish(draft));
-    if (changed !== undefined && changed.options !== options) checkHookedOptions(changed.options);
-    return changed;
+    if (changed === undefined || changed.options === options) return changed;
+    return { ...changed, options: readEventOptions(draftOptions, 'publish', changed.options) };
   }
 
   #assertAllowed(action: 'publish' | 'broadcast', topic: string): void {

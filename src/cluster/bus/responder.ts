@@ -23,7 +23,7 @@ import type { SubscriberHost } from './subscriber.ts';
  * One handler registered with `respond` on this node. `BusRequests` calls `handle` for each request, whether it comes
  * from this node or another, and passes a *sink* that takes the responses to the requester.
  *
- * There is no queue: a request either starts or is refused with `overloaded`. That happens at `concurrencyMax`, or when
+ * There is no queue: a request either starts or is refused with `overloaded`. That happens at `concurrency`, or when
  * *abandoned* handlers, whose requesters no longer wait, hold too much memory. An accepted request gets a `HandlerRun`,
  * which sends the handler's result, or the items of its async iterable as far as the requester has granted credit.
  *
@@ -47,6 +47,8 @@ export class Responder {
   inFlight = 0;
   /** True once `leave` has been called. */
   isLeaving = false;
+  /** True once the responder gets no more requests. */
+  stopped = false;
   readonly #host: ResponderSetup['host'];
   readonly #handler: BusRespondHandler;
   /** Tracks and limits the memory of abandoned handlers on this node. */
@@ -99,6 +101,14 @@ export class Responder {
     else this.#idleWaiters.push(run);
   }
 
+  /** Like `whenIdle`, but first ends the requests that respond with an async iterable, which might never end. */
+  whenFinished(run: () => void): void {
+    for (const stream of this.#streamingRuns) {
+      stream.refuse(new ClusterError('stopped', `responder ${this.id} has stopped`));
+    }
+    this.whenIdle(run);
+  }
+
   /** Runs the handler for one request. The sink never gets a response before this method returns. */
   handle(event: SharedEvent, sink: ResponseSink, timeoutMs: number): ResponseSource {
     const run = new HandlerRun(this.#host.clock, sink, this.#onStream);
@@ -115,9 +125,9 @@ export class Responder {
   }
 
   #findRefusal(event: SharedEvent): ClusterError | undefined {
-    const { concurrencyMax } = this.options;
-    if (this.inFlight >= concurrencyMax) {
-      return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`);
+    const { concurrency } = this.options;
+    if (this.inFlight >= concurrency) {
+      return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrency} requests`);
     }
     if (this.#abandonedHandlers?.isNearLimit !== true) return undefined;
     // A bus request does not identify its sender, so all requesters share this responder's memory budget. One of them

@@ -54,7 +54,7 @@ export class SourceCapacity {
   /** True when somebody on this or another node is subscribed to a topic. */
   hasSubscribers(topic: string): boolean {
     const { topic: normalTopic, match } = this.#delivery.find(topic);
-    if (match.own.receipt.local > 0 || match.own.groups.length > 0) return true;
+    if (match.own.groups.length > 0 || match.own.plain.some(({ options }) => options.role !== 'tap')) return true;
     return this.#outlet?.find(normalTopic).empty === false;
   }
 

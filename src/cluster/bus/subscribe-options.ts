@@ -6,25 +6,10 @@
  * else.
  */
 import { ClusterError } from '../../base/errors.ts';
-import {
-  checkFlag,
-  checkFunction,
-  checkInteger,
-  checkNumber,
-  checkOptionNames,
-  checkWord,
-  optionError,
-} from '../../base/option-checks.ts';
 import { findLaneError } from './machine/interest-row.ts';
-import {
-  type CurrentGroupStrategy,
-  strategyAliases,
-  type EventHandler,
-  type Gap,
-  groupStrategies,
-  type OverflowPolicy,
-  type SubscribeOptions,
-} from './api.ts';
+import type { CurrentGroupStrategy, EventHandler, Gap, OverflowPolicy, SubscribeOptions } from './api.ts';
+import { strategyAliases } from './group-strategies.ts';
+import { queueLimit, subscribeOptions } from './method-fields.ts';
 import { findReceiverVersion } from './event-version.ts';
 import type { SubscriptionFilter } from './subscription-filter.ts';
 import { hasTopic } from './responses.ts';
@@ -34,7 +19,11 @@ import { awaitedHandler, onlyPartition, reportsFailures, type SinkOptions } from
 /** Internal option that marks a subscription, responder or consumer of scalebus itself. `createBuiltInBus` sets it. */
 export const builtIn: unique symbol = Symbol.for('scalebus.builtIn');
 
+/** Internal option of a *tap*, a subscription that only watches and so must not change what a publisher sees. */
+export const onlyWatches: unique symbol = Symbol.for('scalebus.onlyWatches');
+
 type InternalOptions = SinkOptions & {
+  readonly [onlyWatches]?: boolean;
   readonly [hasTopic]?: (topic: string) => boolean;
   readonly [builtIn]?: boolean;
 };
@@ -49,9 +38,17 @@ export interface ResolvedSubscribeOptions {
   readonly broker: boolean;
   readonly group: ResolvedGroup | undefined;
   readonly priority: number;
-  readonly concurrencyMax: number;
+  readonly concurrency: number;
   readonly queueMax: number;
   readonly overflow: OverflowPolicy;
+  /**
+   * What the subscription means to a publisher that waits for handlers:
+   * - `awaited`: the publisher waits for it, and fails if it drops the event or throws.
+   * - `lossy`: it has chosen to lose events, so the publisher only learns that somebody has subscribed.
+   * - `tap`: the publisher does not notice it.
+   */
+  readonly role: 'awaited' | 'lossy' | 'tap';
+  readonly signal: AbortSignal | undefined;
   readonly decode: ((value: unknown) => unknown) | undefined;
   /** Sampling interval of the timing, in events. 0 disables it. */
   readonly measureEvery: number;
@@ -80,8 +77,8 @@ export interface ResolvedGroup {
 }
 
 /** Applies defaults and checks; throws `invalid-options` with the name of the option. */
-export function resolveSubscribeOptions(options: SubscribeOptions): ResolvedSubscribeOptions {
-  return options === noSubscribeOptions ? defaults : resolve(options);
+export function resolveSubscribeOptions(options: SubscribeOptions, method = 'subscribe'): ResolvedSubscribeOptions {
+  return options === noSubscribeOptions ? defaults : resolve(options, method);
 }
 
 /** Checks whether the subscription has a dedicated lane from each peer, as lossless subscriptions do. */
@@ -123,7 +120,7 @@ export function assertAnnounceable(options: ResolvedSubscribeOptions, filter: Su
  * several frames can be in flight.
  */
 export function laneBatchMax(options: ResolvedSubscribeOptions): number {
-  return Math.max(1, Math.min(64, Math.floor((options.queueMax + options.concurrencyMax) / 4)));
+  return Math.max(1, Math.min(64, Math.floor((options.queueMax + options.concurrency) / 4)));
 }
 
 /**
@@ -135,40 +132,30 @@ export const lanesOfNodeMax = 1024;
 /** The default options. All subscriptions without options share one resolved object. */
 export const noSubscribeOptions: SubscribeOptions = Object.freeze({});
 
-function resolve(options: SubscribeOptions & InternalOptions): ResolvedSubscribeOptions {
-  checkOptionNames(options, optionNames, 'a subscription');
-  const overflow = resolveOverflow(options.overflow);
-  const concurrencyMax = options.concurrencyMax ?? 256;
-  checkNumber('concurrencyMax', concurrencyMax, 1, Number.POSITIVE_INFINITY);
-  const queueMax = overflow === 'latest' ? 1 : (options.queueMax ?? 1024);
-  checkNumber('queueMax', queueMax, 1, queueLimit);
-  const priority = options.priority ?? 0;
-  checkInteger('priority', priority, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
-  const measureEvery = options.measureEvery ?? 0;
-  checkInteger('measureEvery', measureEvery, 0, Number.MAX_SAFE_INTEGER);
-  const local = options.local ?? true;
-  const broker = options.broker ?? true;
-  checkFlag('local', local);
-  checkFlag('broker', broker);
-  for (const name of ['decode', 'onGap', 'onDropped'] as const) {
-    if (options[name] !== undefined) checkFunction(name, options[name]);
-  }
+function resolve(given: SubscribeOptions & InternalOptions, method: string): ResolvedSubscribeOptions {
+  const options = subscribeOptions.read(method, given);
+  const { local, broker, overflow = 'drop-oldest' } = options;
   if (!local && !broker) fail('local', 'local and broker are both false, so no event can arrive');
+  const isLossy = options.overflow !== undefined && overflow !== 'block' && overflow !== 'error';
+  const role = isLossy ? 'lossy' : 'awaited';
+  const defaultQueueMax = options.overflow === undefined ? queueLimit : namedPolicyQueueMax;
   return {
-    id: options.id === undefined ? undefined : resolveName('id', options.id),
+    id: options.id,
     local,
     broker,
-    group: resolveGroup(options),
-    priority,
-    concurrencyMax,
-    queueMax,
+    group: options.group && resolveGroup(options.group, findReceiverVersion(given)?.version),
+    priority: options.priority,
+    concurrency: options.concurrency,
+    queueMax: overflow === 'latest' ? 1 : (options.queueMax ?? defaultQueueMax),
     overflow,
+    role: given[onlyWatches] === true ? 'tap' : role,
+    signal: options.signal,
     decode: options.decode,
-    measureEvery,
+    measureEvery: options.measureEvery,
     onGap: options.onGap,
     onDropped: options.onDropped,
     warnsOfDrops: options.onDropped === undefined && (options.overflow === undefined || overflow === 'block'),
-    ...resolveInternal(options),
+    ...resolveInternal(given),
   };
 }
 
@@ -184,66 +171,17 @@ function resolveInternal(
   };
 }
 
-function resolveOverflow(overflow: OverflowPolicy = 'drop-oldest'): OverflowPolicy {
-  checkWord('overflow', overflow, overflowPolicies);
-  return overflow;
-}
+/** The default `queueMax` with `overflow`. A subscriber that names a policy wants it to apply before it is far behind. */
+export const namedPolicyQueueMax = 1024;
 
-/** Upper bound of `queueMax`. */
-export const queueLimit = 10_000_000;
+const defaults: ResolvedSubscribeOptions = resolve({}, 'subscribe');
 
-/** Maximum length of a group name or subscription id. Both are sent to every peer. */
-const nameLengthMax = 128;
-
-const optionNames: ReadonlySet<string> = new Set<keyof SubscribeOptions>([
-  'id',
-  'local',
-  'broker',
-  'group',
-  'priority',
-  'concurrencyMax',
-  'queueMax',
-  'overflow',
-  'only',
-  'decode',
-  'measureEvery',
-  'onGap',
-  'onDropped',
-]);
-
-const groupNames: ReadonlySet<string> = new Set(['name', 'strategy']);
-
-/** The valid values of `overflow`. */
-export const overflowPolicies: ReadonlySet<string> = new Set<OverflowPolicy>([
-  'block',
-  'drop-oldest',
-  'drop-newest',
-  'latest',
-  'error',
-]);
-
-const strategies: ReadonlySet<string> = new Set(groupStrategies);
-
-const defaults: ResolvedSubscribeOptions = resolve({});
-
-function resolveGroup(options: SubscribeOptions): ResolvedSubscribeOptions['group'] {
-  const { group } = options;
-  if (group === undefined) return undefined;
-  checkOptionNames(group, groupNames, 'group');
-  const name = resolveName('group.name', group.name);
-  const { strategy } = group;
-  const version = findReceiverVersion(options)?.version;
-  const identity = version === undefined ? { name } : { name, version };
-  if (strategy === 'hashed' || strategy === 'least-in-flight') {
-    return { ...identity, strategy: strategyAliases[strategy] };
-  }
-  checkWord('group.strategy', strategy, strategies);
-  return { ...identity, strategy };
-}
-
-function resolveName(option: string, name: string): string {
-  if (typeof name === 'string' && name !== '' && name.length <= nameLengthMax) return name;
-  throw optionError(option, `give a string of 1 to ${nameLengthMax} characters`, name);
+function resolveGroup(
+  { name, strategy }: NonNullable<SubscribeOptions['group']>,
+  version: string | undefined,
+): ResolvedGroup {
+  const isAlias = strategy === 'hashed' || strategy === 'least-in-flight';
+  return { name, strategy: isAlias ? strategyAliases[strategy] : strategy, ...(version !== undefined && { version }) };
 }
 
 function fail(option: string, why: string): never {

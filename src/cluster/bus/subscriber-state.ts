@@ -37,9 +37,19 @@ export class SubscriberState {
   progress: MemberProgress | undefined;
   /** Called when a handler is done, so that lanes get new credit. */
   onProgress: (() => void) | undefined;
-  /** Called once when the bus or the `error` policy ends the subscription; `error` says why. */
+  /** Called once when the bus, the signal or the `error` policy ends the subscription; `error` says why. */
   onEnd: ((error: ClusterError | undefined) => void) | undefined;
   queue: BoundedQueue<QueuedEvent> | undefined;
+  /** The memory that `queue` is charged for in the `QueueBudget`. */
+  queuedBytes = 0;
+  /** True if `queue` has grown so much that its memory should be freed when it is empty. */
+  hasLongQueue = false;
+  /**
+   * Number of further handlers to run with `trackHandler`, which is too slow for every event. A deadlock needs all slots,
+   * so with the default concurrency nearly every handler must publish to its own subscription, and the first ones show
+   * that. The number is infinite once one has, and with a lower concurrency.
+   */
+  trackedRunsLeft = 512;
   /** Number of handlers in progress. */
   running = 0;
   /**
@@ -80,6 +90,8 @@ export interface QueuedEvent {
    * event's context.
    */
   readonly context: AsyncContext;
+  /** What the event is charged in the `QueueBudget`. */
+  readonly bytes: number;
   readonly expiresAt: SharedEvent['expiresAt'];
   /** The subscription's revision at arrival. If it has changed, the filter is checked again. */
   readonly revision: number;

@@ -17,10 +17,13 @@ import type { Tracing } from '../../io/metrics/tracing.ts';
 import { captureContext } from '../../io/nodejs/async-context.ts';
 import { traceHandler } from './bus-spans.ts';
 import { OwnEvent, type SharedEvent } from './event.ts';
-import type { Barrier } from './barrier.ts';
+import { Barrier } from './barrier.ts';
 import type { HandlerMeter } from './handler-meter.ts';
 import type { Progress } from './machine/group.ts';
 import { instantProgress, MemberProgress } from './member-progress.ts';
+import { defaultConcurrency, queueLimit } from './method-fields.ts';
+import type { QueueBudget } from './queue-budget.ts';
+import { isInsideHandlerOf, trackHandler } from './running-handlers.ts';
 import { type SettleCallbacks, type SharedResult, SubscriberState, type QueuedEvent } from './subscriber-state.ts';
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.ts';
 import { isThenable } from '../../base/thenable.ts';
@@ -29,6 +32,7 @@ import type { SubscriptionFilter } from './subscription-filter.ts';
 /** The services of the bus that all its subscriptions share. */
 export interface SubscriberHost {
   readonly clock: Clock;
+  readonly budget: QueueBudget;
   tracing?: Tracing | undefined;
   /** Reports an error that no caller can catch. MUST NOT throw. */
   onFault(fault: BusFault): void;
@@ -45,9 +49,9 @@ export interface SubscriberHost {
  * One subscription on this node: its handler, concurrency limit and queue. `LocalDelivery` passes events to `offer`,
  * whether they come from this node or another.
  *
- * An event starts synchronously if fewer than `concurrencyMax` handlers are running, nothing is queued, and the
- * previous priority has finished. Otherwise it waits in a queue of up to `queueMax` events, to which the `overflow`
- * policy applies. A synchronous handler on its own never needs the queue. Because a node may have a million
+ * An event starts synchronously if fewer than `concurrency` handlers are running, nothing is queued, and the
+ * previous priority has finished. Otherwise it waits in a queue, which `queueMax` and the `QueueBudget` limit, and to
+ * which the `overflow` policy applies. A synchronous handler on its own never needs the queue. Because a node may have a million
  * subscriptions, the queue and other rarely needed fields are in the lazily created `SubscriberState`.
  *
  * Invariants:
@@ -81,6 +85,8 @@ export class Subscriber implements SubscriptionStats {
     this.#usesSharedEvent = usesSharedEvent(setup.options, setup.filter);
     if (setup.onEnd !== undefined) this.state.onEnd = setup.onEnd;
     if (setup.meter !== undefined) this.state.meter = setup.meter;
+    const { concurrency, isBuiltIn } = setup.options;
+    if (concurrency < defaultConcurrency && isBuiltIn !== true) this.state.trackedRunsLeft = Infinity;
   }
 
   get filter(): SubscriptionFilter {
@@ -169,10 +175,10 @@ export class Subscriber implements SubscriptionStats {
    * nodes.
    */
   get capacity(): number {
-    const { concurrencyMax, queueMax } = this.options;
+    const { concurrency, queueMax } = this.options;
     const state = this.#state;
-    if (state === undefined) return concurrencyMax + queueMax;
-    return concurrencyMax - state.running + queueMax + state.laneCapacity - this.queued - state.reserved;
+    if (state === undefined) return concurrency + queueMax;
+    return concurrency - state.running + queueMax + state.laneCapacity - this.queued - state.reserved;
   }
 
   /** True if a local publisher may add one more event. Queue slots that are set aside for other nodes do not count. */
@@ -200,7 +206,7 @@ export class Subscriber implements SubscriptionStats {
       return false;
     }
     const state = this.#state;
-    const mayStart = state === undefined || (state.running < this.options.concurrencyMax && this.queued === 0);
+    const mayStart = state === undefined || (state.running < this.options.concurrency && this.queued === 0);
     if (mayStart && (previousPriority === undefined || previousPriority.isOpen)) {
       this.#run(handlerEvent, done);
       return true;
@@ -209,6 +215,8 @@ export class Subscriber implements SubscriptionStats {
       {
         event: handlerEvent,
         context: captureContext(),
+        // The credit of its lanes limits a `block` subscription, which must take every event that has credit.
+        bytes: this.options.overflow === 'block' ? 0 : this.#host.budget.measure(event),
         expiresAt: event.expiresAt,
         revision: this.revision,
         arrivedAt: state?.meter?.stamp(),
@@ -217,6 +225,45 @@ export class Subscriber implements SubscriptionStats {
       },
       event.hasReservedSpace,
     );
+  }
+
+  /**
+   * Like `offer`, for an event whose publisher waits on `done`. Only a subscription with the role `awaited` holds that
+   * barrier or reports a drop. `tier` is the barrier for which the next priority waits, whatever the role.
+   */
+  offerConfirmed(event: SharedEvent, done: Barrier, previousPriority?: Barrier, tier?: Barrier): boolean {
+    const { role, id, group } = this.options;
+    if (event.isBypassing(id)) return true;
+    if (this.#stopped) {
+      // An earlier handler has stopped the subscription. If its group had chosen it, no other member gets the event.
+      if (group !== undefined && role === 'awaited') done.addDrop();
+      return false;
+    }
+    if (role !== 'tap') done.hasSubscriber = true;
+    if (role !== 'awaited') {
+      this.offer(event, previousPriority, tier);
+      return true;
+    }
+    if (this.#wouldWaitForItself()) {
+      const isAccepted = this.offer(event, previousPriority, tier);
+      if (!isAccepted) done.addDrop();
+      return isAccepted;
+    }
+    if (tier === undefined) return this.offer(event, previousPriority, done);
+    const handled = new Barrier(done.isPaced);
+    done.include(handled);
+    tier.include(handled);
+    const isAccepted = this.offer(event, previousPriority, handled);
+    handled.settle(true);
+    return isAccepted;
+  }
+
+  /** True if a handler of this subscription publishes the event, and the event may need the slot of that handler. */
+  #wouldWaitForItself(): boolean {
+    const state = this.#state;
+    if (state === undefined || state.running === 0 || !isInsideHandlerOf(this)) return false;
+    state.trackedRunsLeft = Infinity;
+    return state.running >= this.options.concurrency || this.queued > 0;
   }
 
   /** Calls `run` once when there is capacity again, or when the subscription has stopped. */
@@ -236,12 +283,17 @@ export class Subscriber implements SubscriptionStats {
     else (this.state.idleWaiters ??= []).push(run);
   }
 
+  /** Like `whenIdle`, except that a handler which disposes its own subscription does not wait for itself. */
+  whenFinished(run: () => void): void {
+    if (isInsideHandlerOf(this)) run();
+    else this.whenIdle(run);
+  }
+
   /** Ends the subscription: no handler is called any more, and waiting events count as dropped. */
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
-    const queue = this.#state?.queue;
-    for (let queued = queue?.shift(); queued !== undefined; queued = queue?.shift()) this.#drop(queued);
+    for (let queued = this.#dequeue(); queued !== undefined; queued = this.#dequeue()) this.#drop(queued);
     this.#notifyCapacity();
     if (this.inFlight === 0) this.#notifyIdle();
   }
@@ -263,7 +315,9 @@ export class Subscriber implements SubscriptionStats {
     let isAsync: boolean;
     try {
       const { tracing } = this.#host;
-      if (done === undefined && tracing === undefined) result = this.#handler(event);
+      const state = this.#state;
+      if (state !== undefined && state.trackedRunsLeft > 0) result = this.#runTracked(event, done !== undefined);
+      else if (done === undefined && tracing === undefined) result = this.#handler(event);
       else result = this.#runTracedOrAwaited(event, done !== undefined);
       isAsync = result instanceof Promise || isThenable(result);
     } catch (error) {
@@ -368,6 +422,12 @@ export class Subscriber implements SubscriptionStats {
     done?.settle(true);
   }
 
+  #runTracked(event: BusEvent, isAwaited: boolean): unknown {
+    this.state.trackedRunsLeft -= 1;
+    if (this.options.isBuiltIn === true) return this.#runTracedOrAwaited(event, isAwaited);
+    return trackHandler(this, isAwaited, () => this.#runTracedOrAwaited(event, isAwaited));
+  }
+
   #runTracedOrAwaited(event: BusEvent, isAwaited: boolean): unknown {
     const { tracing } = this.#host;
     // The internal option `awaited` is an alternative handler for events whose result somebody waits for.
@@ -412,29 +472,57 @@ export class Subscriber implements SubscriptionStats {
    */
   #enqueue(queued: QueuedEvent, hasReservedSpace: boolean): boolean {
     const { overflow, queueMax } = this.options;
-    const queue = (this.state.queue ??= new BoundedQueue(queueMax + (overflow === 'block' ? laneCapacityMax : 0)));
-    if (overflow === 'block' ? !hasReservedSpace && !this.hasCapacity : queue.size >= queueMax) {
-      if (overflow === 'drop-oldest' || overflow === 'latest') {
-        const oldest = queue.shift();
-        if (oldest !== undefined) this.#dropForCapacity(oldest);
-      } else {
-        this.#dropForCapacity(queued);
-        if (overflow === 'error') this.#overflow();
-        return false;
-      }
+    const { state } = this;
+    const queue = (state.queue ??= new BoundedQueue(overflow === 'block' ? queueMax + laneCapacityMax : queueLimit));
+    const isFull = overflow === 'block' ? !hasReservedSpace && !this.hasCapacity : this.#isOverLimit(queued);
+    if (isFull && !this.#makeRoom(queued)) {
+      this.#dropForCapacity(queued);
+      if (overflow === 'error') this.#overflow();
+      return false;
     }
-    if (!queue.push(queued)) {
-      // Only a peer that sends more than its credit allows gets here.
+    // The publisher of an evicted event may have stopped the subscription, and a peer may exceed its credit.
+    if (this.#stopped || !queue.push(queued)) {
       this.#drop(queued);
       return false;
     }
+    state.queuedBytes += queued.bytes;
+    this.#host.budget.charge(queued.bytes);
+    if (queue.size === longQueueSize) state.hasLongQueue = true;
     if (queued.before !== undefined && !queued.before.isOpen) queued.before.whenOpen(() => this.#advance());
     return true;
   }
 
+  #isOverLimit({ bytes, done }: QueuedEvent): boolean {
+    if (this.queued >= this.options.queueMax && done?.isPaced !== true) return true;
+    return !this.#host.budget.allows(this.state.queuedBytes, bytes);
+  }
+
+  /** Drops the oldest events to make room for a new one. Returns false if the policy keeps them. */
+  #makeRoom({ bytes }: QueuedEvent): boolean {
+    const { overflow } = this.options;
+    if (overflow !== 'drop-oldest' && overflow !== 'latest') return false;
+    for (let oldest = this.#dequeue(); oldest !== undefined; oldest = this.#dequeue()) {
+      this.#dropForCapacity(oldest);
+      if (this.#host.budget.allows(this.state.queuedBytes, bytes)) break;
+    }
+    return true;
+  }
+
+  #dequeue(): QueuedEvent | undefined {
+    const state = this.#state;
+    const queued = state?.queue?.shift();
+    if (state === undefined || queued === undefined) return undefined;
+    state.queuedBytes -= queued.bytes;
+    this.#host.budget.release(queued.bytes);
+    if (state.hasLongQueue && this.queued === 0) {
+      state.hasLongQueue = false;
+      state.queue?.clear();
+    }
+    return queued;
+  }
+
   #overflow(): void {
-    const { queueMax } = this.options;
-    const error = new ClusterError('overflow', `more than ${queueMax} events waited for subscription ${this.id}`);
+    const error = new ClusterError('overflow', `more than ${this.queued} events waited for subscription ${this.id}`);
     this.#host.onOverflow(this, error);
   }
 
@@ -443,16 +531,16 @@ export class Subscriber implements SubscriptionStats {
     const state = this.#state;
     const queue = state?.queue;
     if (state === undefined || queue === undefined) return;
-    while (!this.#stopped && state.running < this.options.concurrencyMax) {
+    while (!this.#stopped && state.running < this.options.concurrency) {
       const next = queue.peek();
       if (next === undefined || (next.before !== undefined && !next.before.isOpen)) return;
-      queue.shift();
+      this.#dequeue();
       if (this.#isStale(next)) {
         this.#drop(next);
         continue;
       }
       // `running` is raised during the call below, so that an event which the handler publishes to its own subscription
-      // respects `concurrencyMax`. `offer` need not do that: it runs inside `LocalDelivery`, which defers the events
+      // respects `concurrency`. `offer` need not do that: it runs inside `LocalDelivery`, which defers the events
       // that handlers publish.
       if (next.arrivedAt !== undefined) state.meter?.waited(next.arrivedAt);
       state.running += 1;
@@ -548,7 +636,10 @@ export interface SubscriberSetup {
 const warnEveryMs = 60_000;
 
 const dropWarning =
-  'a subscription is full and drops events: make its handler faster, raise queueMax, use publishFrom with overflow block, or set overflow to drop-oldest to accept the loss';
+  'a subscription is full and drops events: make its handler faster, raise its concurrency or queueMax, send with publishFrom, or set overflow to drop-oldest to accept the loss';
+
+/** Number of events from which a queue frees its ring buffer when it is empty again. */
+const longQueueSize = 2048;
 
 /**
  * Maximum number of extra queue slots that a `block` subscription has for other nodes. Each peer adds space for one

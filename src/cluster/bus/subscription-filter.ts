@@ -1,5 +1,4 @@
 import { ClusterError } from '../../base/errors.ts';
-import { checkOptionNames, optionError } from '../../base/option-checks.ts';
 import {
   matchesPattern,
   matchesSegments,
@@ -8,6 +7,8 @@ import {
   topicToSegments,
   type TopicPattern,
 } from '../../base/topic.ts';
+import { having, text as string, withMethods } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
 import type { OnlyValues } from './api.ts';
 
 /**
@@ -35,7 +36,7 @@ export function createSubscriptionFilter(patterns: string | readonly string[], o
   if (!Array.isArray(strings) || strings.length === 0 || strings.some((text) => typeof text !== 'string')) {
     throw new ClusterError('invalid-topic', 'give a pattern or a list of patterns');
   }
-  if (only !== undefined) checkOnly(only);
+  if (only !== undefined) onlyOptions.read('only', only);
   const parsed = uniquePatterns(strings.flatMap((text) => parsePattern(text)));
   const [first] = parsed;
   return parsed.length === 1 && first instanceof PlainPattern && only === undefined
@@ -43,17 +44,10 @@ export function createSubscriptionFilter(patterns: string | readonly string[], o
     : new MultiPatternFilter(parsed, only);
 }
 
-function checkOnly(only: OnlyValues): void {
-  checkOptionNames(only, onlyNames, 'only');
-  if (typeof only.capture !== 'string') {
-    throw optionError('only.capture', 'give the name of a captured segment', only.capture);
-  }
-  const values: unknown = only.values;
-  const isSet = typeof values === 'object' && values !== null && 'has' in values && Symbol.iterator in values;
-  if (!isSet) throw optionError('only.values', 'give a Set of strings', values);
-}
-
-const onlyNames: ReadonlySet<string> = new Set(['capture', 'values']);
+const onlyOptions = methodOptions({
+  capture: string({ required: true, expected: 'the name of a captured segment' }),
+  values: having(withMethods('a Set of strings', ['has', 'values']), { required: true }),
+});
 
 /**
  * The common case of one pattern without captures. Only its string is stored, because a node may have a million of

@@ -1,8 +1,9 @@
+import { onAbort } from '../../base/abort-listener.ts';
 import { after, type Clock } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { waitMaxMs } from '../../base/limits.ts';
-import { checkNumber, checkOptionNames, checkWord } from '../../base/option-checks.ts';
-import type { BusSubscription, OnlyValues, SubscriptionStats } from './api.ts';
+import { Pending } from '../../base/pending.ts';
+import type { BusSubscription, OnlyValues, ReadyOptions, SubscriptionStats } from './api.ts';
+import { readyOptions } from './method-fields.ts';
 
 /**
  * The bus operations behind a handle. `Part` is the `Subscriber` or `Responder` that the handle stands for. All handles
@@ -18,16 +19,22 @@ export interface SubscriptionOwner<Part> {
   stop(part: Part): void;
 }
 
-const readyNames: ReadonlySet<string> = new Set(['scope', 'timeoutMs']);
-const scopes: ReadonlySet<string> = new Set(['local', 'cluster']);
+/** What a handle needs of its `Subscriber` or `Responder`. */
+interface HandledPart extends SubscriptionStats {
+  readonly id: string;
+  readonly revision: number;
+  readonly stopped: boolean;
+  /** Calls `run` once when the handlers of the stopped part have finished. */
+  whenFinished(run: () => void): void;
+}
+
+/** How long `await using` waits for running handlers. */
+const disposeMsMax = 30_000;
 
 /** The handle that `subscribe` and `respond` return. It gives no access to the internals of the bus. */
-export class SubscriptionHandle<
-  Part extends SubscriptionStats & { readonly id: string; readonly revision: number },
-> implements BusSubscription {
+export class SubscriptionHandle<Part extends HandledPart> implements BusSubscription {
   readonly #part: Part;
   readonly #owner: SubscriptionOwner<Part>;
-  #stopped = false;
 
   constructor(part: Part, owner: SubscriptionOwner<Part>) {
     this.#part = part;
@@ -53,39 +60,49 @@ export class SubscriptionHandle<
     return this.#part.revision;
   }
 
-  async ready(options: Parameters<BusSubscription['ready']>[0] = {}): Promise<void> {
-    checkOptionNames(options, readyNames, 'ready');
-    const { scope = 'local', timeoutMs = 10_000 } = options;
-    checkWord('scope', scope, scopes);
-    checkNumber('timeoutMs', timeoutMs, 0, waitMaxMs);
-    if (scope === 'cluster') await this.#waitUntilAnnounced(timeoutMs);
+  async ready(options?: ReadyOptions): Promise<void> {
+    const { scope, timeoutMs, signal } = readyOptions.read('ready', options);
+    if (scope === 'local') return;
+    const message = `some peers did not learn of subscription ${this.id} within ${timeoutMs} ms`;
+    await this.#wait(timeoutMs, message, (end) => [
+      this.#owner.whenStopped((reason) => end(new ClusterError('stopped', reason))),
+      signal && onAbort(signal, end),
+      this.#owner.whenKnown(() => end()),
+    ]);
   }
 
   update(patterns: string | readonly string[], only?: OnlyValues): void {
-    if (this.#stopped) throw new ClusterError('stopped', `subscription ${this.id} is stopped`);
+    if (this.#part.stopped) throw new ClusterError('stopped', `subscription ${this.id} is stopped`);
     this.#owner.update(this.#part, patterns, only);
   }
 
   stop(): void {
-    if (this.#stopped) return;
-    this.#stopped = true;
     this.#owner.stop(this.#part);
   }
 
-  #waitUntilAnnounced(timeoutMs: number): Promise<void> {
-    const { clock } = this.#owner;
-    return new Promise((resolve, reject) => {
-      const cleanups: (() => void)[] = [];
-      const end = (error?: ClusterError): void => {
-        for (const cleanup of cleanups) cleanup();
-        if (error === undefined) resolve();
-        else reject(error);
-      };
-      const message = `some peers did not learn of subscription ${this.id} within ${timeoutMs} ms`;
-      const onDeadline = (): void => end(new ClusterError('deadline-exceeded', message));
-      const onStopped = (reason: string): void => end(new ClusterError('stopped', reason));
-      cleanups.push(clock.setTimer(after(clock.now(), timeoutMs), onDeadline), this.#owner.whenStopped(onStopped));
-      cleanups.push(this.#owner.whenKnown(() => end()));
+  [Symbol.asyncDispose](): Promise<void> {
+    this.stop();
+    const message = `subscription ${this.id} has stopped, but a handler is still running after ${disposeMsMax} ms`;
+    return this.#wait(disposeMsMax, message, (end) => {
+      this.#part.whenFinished(() => end());
+      // A node that stops has already given its handlers their time.
+      return [this.#owner.whenStopped(() => end())];
     });
+  }
+
+  /** Waits until a listener of `listen` calls `end`. `listen` returns the functions that remove its listeners. */
+  async #wait(
+    timeoutMs: number,
+    timeoutMessage: string,
+    listen: (end: (error?: ClusterError) => void) => readonly ((() => void) | undefined)[],
+  ): Promise<void> {
+    const { clock } = this.#owner;
+    const outcome = new Pending<ClusterError | undefined>();
+    const end = (error?: ClusterError): void => outcome.resolve(error);
+    const onDeadline = (): void => end(new ClusterError('deadline-exceeded', timeoutMessage));
+    const cleanups = [clock.setTimer(after(clock.now(), timeoutMs), onDeadline), ...listen(end)];
+    const error = await outcome.promise;
+    for (const cleanup of cleanups) cleanup?.();
+    if (error !== undefined) throw error;
   }
 }

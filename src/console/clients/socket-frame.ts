@@ -10,13 +10,16 @@ type DataName = 'value' | 'input';
 
 const formatMessage = 'send a JSON object with a string "type" and an integer "id"';
 
-const eventOptions = ['ttlMs', 'exceptGroups', 'group', 'idempotencyKey'];
+const eventOptions = ['ttl', 'ttlMs', 'exceptGroups', 'group', 'idempotencyKey'];
 const callOptions = ['select', 'key', 'instanceId', 'tags', 'credit'];
 /** Options that code on a node can use but WebSocket clients cannot, by message type. */
 const unsupportedByType: ReadonlyMap<string, readonly string[]> = new Map([
-  ['subscribe', ['group', 'local', 'broker', 'priority', 'concurrencyMax', 'queueMax', 'overflow', 'only']],
+  [
+    'subscribe',
+    ['group', 'local', 'broker', 'priority', 'concurrency', 'concurrencyMax', 'queueMax', 'overflow', 'only'],
+  ],
   ['publish', [...eventOptions, 'level']],
-  ['request', [...eventOptions, 'answersMax', 'stallMs']],
+  ['request', [...eventOptions, 'answersMax', 'stall', 'stallMs']],
   ['call', callOptions],
   ['keyed-call', callOptions],
   ['stream', callOptions],

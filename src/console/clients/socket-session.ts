@@ -252,6 +252,8 @@ export class SocketSession {
     });
     for (const pattern of patterns) caller().principal.requirePattern(pattern);
     const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event, end), {
+      // A browser gets gaps in place of events, so no publisher waits for it.
+      overflow: 'drop-oldest',
       onGap: () => this.#recordGap(id, undefined),
       onDropped: (dropped) => this.#recordGap(id, dropped),
     });

@@ -88,7 +88,7 @@ export class Intake {
     this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event, busArrival), {
       id: `bridge ${name}`,
       group: { name: group, strategy: file.intake },
-      concurrencyMax: 1_000_000,
+      concurrency: 1_000_000,
       onDropped: (count) => this.#recordMissed(count, 'too many events wait for their acknowledgement'),
       onGap: ({ node }) => this.#onGap(node),
     });

@@ -39,6 +39,7 @@ import {
 import { ClientFilterSubscription } from './interest.ts';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.ts';
 import { isFromOtherCluster } from '../../cluster/access/system-names.ts';
+import { recoverReport } from '../../cluster/bus/unconfirmed.ts';
 
 export interface BusRoutesDeps {
   readonly bus: BusApi;
@@ -367,13 +368,12 @@ export class BusRoutes {
     ) {
       return receiptToCode(bus.publish(busTopic, message.payload, options), this.#receiverCorrection);
     }
-    const confirmed = bus.publishConfirmed(
-      busTopic,
-      message.payload,
-      confirmation === defaultConfirmation && !awaitsHandlers
-        ? options
-        : { ...options, ...(awaitsHandlers ? handledConfirmation : confirmation) },
-    );
+    const confirmed = bus
+      .publishConfirmed(busTopic, message.payload, {
+        ...options,
+        ...(awaitsHandlers ? handledConfirmation : confirmation),
+      })
+      .catch(recoverReport);
     // Local delivery has already happened. Save its count before the next message resets it.
     const reached = this.#receiverCorrection;
     return confirmed.then((report) => {
@@ -483,14 +483,14 @@ const ignoredReceivers = { groups: [intakeGroup], subscriptions: [] };
 const topicsMax = 10_000;
 const idsMax = 20_000;
 
-const defaultConfirmation: ConfirmOptions = {};
+const defaultConfirmation: ConfirmOptions = { level: 'delivered', timeoutMs: 5000 };
 const handledConfirmation: ConfirmOptions = { level: 'handled', timeoutMs: 30_000 };
 /**
  * Confirmation of a will. The timeout is longer than the cluster needs to remove an unresponsive node. With a shorter
  * one, the client could reconnect to that node before the will gets there, and subscribers would see the will after the
  * client's new messages.
  */
-const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
+const willConfirmation: ConfirmOptions = { level: 'delivered', timeoutMs: 20_000 };
 
 /**
  * Maximum wait in `announceFilters`. It is short because many clients resume just after a node has died, and that node

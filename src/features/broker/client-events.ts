@@ -4,6 +4,7 @@ import { topicSegment } from '../../base/topic.ts';
 import type { ConnectionRecord } from './machine/slot/records.ts';
 import { offlineMsMax } from './cluster/offline-events.ts';
 import type { BusApi } from '../../cluster/bus/api.ts';
+import { recoverReport } from '../../cluster/bus/unconfirmed.ts';
 import { busRootOf, findTenant, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.ts';
 
 type ClientFields = Readonly<Record<string, unknown>>;
@@ -80,8 +81,14 @@ export class ClientEvents {
       if (event !== 'offline' || this.#bus.staysLocal?.(topic, {}) === true) this.#bus.publish(topic, createFields);
       else {
         const earlier = this.#arrived;
-        const confirmed = this.#bus.publishConfirmed(topic, createFields, { timeoutMs: offlineMsMax });
-        this.#arrived = confirmed.catch(report).then(() => earlier);
+        const confirmed = this.#bus.publishConfirmed(topic, createFields, {
+          level: 'delivered',
+          timeoutMs: offlineMsMax,
+        });
+        this.#arrived = confirmed
+          .catch(recoverReport)
+          .catch(report)
+          .then(() => earlier);
       }
     } catch (error) {
       report(error);

@@ -600,9 +600,8 @@ export class RunningRule {
     const { name, from, placement, joins, plan, fingerprint } = this.rule;
     const options: SubscribeOptions = {
       id: `rule ${name}`,
-      concurrencyMax: runnerSettings.concurrency,
+      concurrency: runnerSettings.concurrency,
       queueMax: runnerSettings.queueMax,
-      overflow: 'drop-oldest',
       onDropped: (count) => monitor.lost(count, 'its queue was full'),
       onGap: ({ node, from: first, to: last }) =>
         last === undefined

@@ -291,7 +291,7 @@ function joinGroup(parts: SourceDeps, session: WorkerSession): WorkSource {
     group: { name: id.name, strategy: take.strategy ?? 'random' },
     // High enough that events never wait in the subscription's own queue, which drops them when the subscription stops.
     // They wait in the session instead, which still sends them during a graceful stop.
-    concurrencyMax: session.concurrency + waitingTasksMax + 1,
+    concurrency: session.concurrency + waitingTasksMax + 1,
     // Internal options of the bus: the handler logs its own failures, and each delivery is wrapped, so that a failed
     // event can be forwarded unmodified.
     [reportsFailures]: true,

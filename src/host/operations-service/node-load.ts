@@ -41,8 +41,8 @@ async function sendEvents(
     // Each step is a batch whose last event is confirmed, which limits the number of events in flight.
     for (let count = 1; count < inFlight; count += 1) bus.publish(topic, payload);
     sent += inFlight;
-    const { nodes, missing } = await bus.publishConfirmed(topic, payload);
-    if (nodes === 0 || missing.length > 0) throw new ClusterError('unavailable', `${to} does not confirm its events`);
+    const { nodes } = await bus.publishConfirmed(topic, payload, { level: 'delivered', timeoutMs: 5000, signal });
+    if (nodes === 0) throw new ClusterError('unavailable', `${to} does not confirm its events`);
   };
   try {
     // The first item means that the receiver has subscribed.

@@ -43,7 +43,7 @@ export class RecorderFeed {
     this.sink = sink;
     const options = {
       id: `stream ${typeof stream === 'string' ? stream : stream.group}`,
-      concurrencyMax: queueMax,
+      concurrency: queueMax,
       queueMax,
       onDropped: () => this.sink.miss(),
       onGap: () => this.sink.miss(),

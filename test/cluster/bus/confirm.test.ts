@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { after } from '../../../src/base/clock.ts';
 import type { Gap } from '../../../src/cluster/bus/api.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 import { TestCluster } from './three-nodes.ts';
 import { collectGarbage } from '../../collect-garbage.ts';
 
@@ -36,7 +37,10 @@ describe('bus/confirm', () => {
       { overflow: 'block' },
     );
     await cluster.sim.settle(failing.ready({ scope: 'cluster' }), 1000);
-    const report = await cluster.sim.settle(cluster.bus('a').publishConfirmed('/n', 1, { level: 'handled' }), 5000);
+    const report = await cluster.sim.settle(
+      cluster.bus('a').publishConfirmed('/n', 1, { level: 'handled' }).catch(recoverReport),
+      5000,
+    );
     assert.deepEqual([report.confirmed, report.missing], [[], [{ node: 'b', why: 'handler-failed' }]]);
     await cluster.stop();
   });
@@ -54,7 +58,26 @@ describe('bus/confirm', () => {
     cluster.hub.congest('a', 'b', true);
     for (let count = 0; count < 128; count += 1) cluster.bus('a').publish('/job', count);
     const report = await cluster.sim.settle(cluster.bus('a').publishConfirmed('/job', 9, { level: 'handled' }), 5000);
-    assert.deepEqual([report.confirmed, report.missing, got], [['c'], [{ node: 'b', why: 'dropped' }], ['c']]);
+    assert.deepEqual([report.confirmed, report.missing, got], [['c'], [], ['c']]);
+    await cluster.stop();
+  });
+
+  it('rejects if another member takes the event, but an ordinary subscriber on the full node misses it', async () => {
+    const cluster = new TestCluster(1, { windowEventsMax: 64 });
+    await cluster.add('a', 'b', 'c');
+    cluster.bus('b').subscribe('/job', () => undefined);
+    for (const name of ['b', 'c']) {
+      const member = cluster
+        .bus(name)
+        .subscribe('/job', () => undefined, { group: { name: 'jobs', strategy: 'oldest' } });
+      await cluster.sim.settle(member.ready({ scope: 'cluster' }), 1000);
+    }
+    cluster.hub.congest('a', 'b', true);
+    for (let count = 0; count < 128; count += 1) cluster.bus('a').publish('/job', count);
+    await assert.rejects(
+      cluster.sim.settle(cluster.bus('a').publishConfirmed('/job', 9), 5000),
+      /on b, it was dropped/,
+    );
     await cluster.stop();
   });
 
@@ -76,18 +99,21 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
-  it('waits for the node and not for its handler by default, and names a full queue with handled', async () => {
+  it('waits for the node and not for its handler with delivered, and names a full queue with handled', async () => {
     const cluster = new TestCluster(1, { links: { delayMs: 30 } });
     await cluster.add('a', 'b');
-    const options = { concurrencyMax: 1, queueMax: 1, overflow: 'drop-newest' } as const;
+    const options = { concurrencyMax: 1, queueMax: 1, overflow: 'error' } as const;
     const full = cluster.bus('b').subscribe('/n', () => new Promise(() => undefined), options);
     await cluster.sim.settle(full.ready({ scope: 'cluster' }), 1000);
     const bus = cluster.bus('a');
-    const usual = await cluster.sim.settle(bus.publishConfirmed('/n', 1), 1000);
+    const usual = await cluster.sim.settle(bus.publishConfirmed('/n', 1, { level: 'delivered' }), 1000);
     assert.deepEqual([usual.confirmed, full.stats.received], [['b'], 1]);
-    assert.deepEqual([bus.publish('/n', 2).dropped, bus.publish('/n', 3).dropped], [0, 0]);
-    const { missing } = await cluster.sim.settle(bus.publishConfirmed('/n', 4, { level: 'handled' }), 1000);
-    assert.deepEqual(missing, [{ node: 'b', why: 'handler-failed' }]);
+    assert.equal(bus.publish('/n', 2).dropped, 0);
+    const { missing } = await cluster.sim.settle(
+      bus.publishConfirmed('/n', 4, { level: 'handled' }).catch(recoverReport),
+      1000,
+    );
+    assert.deepEqual(missing, [{ node: 'b', why: 'dropped' }]);
     await cluster.stop();
   });
 
@@ -102,7 +128,10 @@ describe('bus/confirm', () => {
       ['plain', {}],
       ['short', { ttlMs: 100 }],
     ] as const) {
-      const report = cluster.bus('a').publishConfirmed('/n', value, { timeoutMs: 200, ...ttl });
+      const report = cluster
+        .bus('a')
+        .publishConfirmed('/n', value, { timeoutMs: 200, ...ttl })
+        .catch(recoverReport);
       assert.equal((await cluster.sim.settle(report, 1000)).missing.length, 1);
     }
     cluster.hub.congest('a', 'b', false);
@@ -157,7 +186,7 @@ describe('bus/confirm', () => {
       await cluster.sim.settle(Promise.all(members.map((one) => one.ready({ scope: 'cluster' }))), 2000);
       members[0]?.stop();
       const report = await cluster.sim.settle(cluster.bus('a').publishConfirmed('/job', 1, { level }), 5000);
-      assert.deepEqual([report.confirmed, report.missing, got], [['c'], [{ node: 'b', why: 'refused' }], ['c']]);
+      assert.deepEqual([report.confirmed, report.missing, got], [['c'], [], ['c']]);
       await cluster.stop();
     });
   }
@@ -171,7 +200,7 @@ describe('bus/confirm', () => {
     const reports = Array.from({ length: 50 }, (_, index) => {
       const value = { index };
       values.push(new WeakRef(value));
-      return cluster.bus('a').publishConfirmed('/n', value, { level: 'handled', timeoutMs: 50 });
+      return cluster.bus('a').publishConfirmed('/n', value, { level: 'handled', timeoutMs: 50 }).catch(recoverReport);
     });
     const missing = (await cluster.sim.settle(Promise.all(reports.splice(0)), 5000)).flatMap(
       (report) => report.missing,

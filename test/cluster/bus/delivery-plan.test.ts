@@ -6,10 +6,16 @@ import { TopicTrie } from '../../../src/cluster/bus/machine/topic-trie.ts';
 import { resolveSubscribeOptions } from '../../../src/cluster/bus/subscribe-options.ts';
 import { Subscriber } from '../../../src/cluster/bus/subscriber.ts';
 import { createSubscriptionFilter } from '../../../src/cluster/bus/subscription-filter.ts';
+import { QueueBudget } from '../../../src/cluster/bus/queue-budget.ts';
 import { SpentClock } from '../../spent-clock.ts';
 
 const filter = createSubscriptionFilter('/a');
-const host = { clock: new SpentClock(), onFault: () => undefined, onOverflow: () => undefined };
+const host = {
+  clock: new SpentClock(),
+  budget: new QueueBudget(Infinity),
+  onFault: () => undefined,
+  onOverflow: () => undefined,
+};
 
 function subscribe(order: number, options: SubscribeOptions = {}): Subscriber {
   return new Subscriber(host, () => undefined, { options: resolveSubscribeOptions(options), order, filter });

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { ClusterError } from '../../../src/base/errors.ts';
 import { type LogFields, silentLogger } from '../../../src/base/logger.ts';
 import type { GroupStrategy } from '../../../src/cluster/bus/api.ts';
-import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
 import { defineEvent } from '../../../src/cluster/bus/define-event.ts';
 import { readPatternInterest, writePatternInterest } from '../../../src/cluster/bus/machine/interest-row.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
@@ -15,7 +13,6 @@ const topic = '/order/{id}/placed';
 const before = z.object({ cents: z.number() });
 const unversioned = defineEvent(topic, before);
 const older = defineEvent(topic, before, { version: '1.0.0' });
-const strict = defineEvent(topic, before, { version: '1.0.0', strictVersions: true });
 const newer = defineEvent(topic, before.extend({ coupon: z.string().optional() }), { version: '1.1.0' });
 const order = { cents: 100, coupon: 'half' };
 
@@ -59,7 +56,7 @@ describe('the version of a typed event', () => {
   }
 
   it('lets older events go to older and newer members, without a warning', async () => {
-    join('b', strict, 'random');
+    join('b', older, 'random');
     join('c', newer, 'random');
     assert.deepEqual([await publish(older), await publish(unversioned), warnings], [['b', 'c'], ['b', 'c'], []]);
   });
@@ -91,32 +88,17 @@ describe('the version of a typed event', () => {
     assert.deepEqual([cluster.bus('b').versionMismatches.list(), warnings], [[mismatch], [mismatch]]);
   });
 
-  it('is logged as a refusal by a strict receiver, unlike the same code from a handler', () => {
-    const lines: string[] = [];
-    const bus = createLocalBus({ logger: { ...silentLogger, error: (text) => void lines.push(text) } });
-    strict.subscribe(bus, () => {
-      throw new ClusterError('incompatible', 'a call of the handler has failed');
-    });
-    newer.publish(bus, { id: '1' }, order);
-    older.publish(bus, { id: '2' }, order);
-    bus.stop();
-    assert.match(lines.join('\n'), /^a subscription with strictVersions refused.*\nan event handler threw.*$/);
-  });
-
-  it('is refused by a strict receiver, which a confirmed publish learns', async () => {
-    const codes: string[] = [];
-    cluster.bus('b').onFault(({ error }) => void codes.push(error.code));
-    join('b', strict);
+  it('lets an event reach an older subscriber, whatever strictVersions says', async () => {
+    join('b', defineEvent(topic, before, { version: '1.0.0', strictVersions: true }));
     await cluster.sim.runAsync(100);
-    const report = newer.publishConfirmed(cluster.bus('a'), { id: '1' }, order, { level: 'handled' });
-    assert.deepEqual((await cluster.sim.settle(report, 1000)).confirmed, []);
-    assert.deepEqual([got, codes], [[], ['incompatible']]);
+    const report = await cluster.sim.settle(newer.publishConfirmed(cluster.bus('a'), { id: '1' }, order), 1000);
+    assert.deepEqual([report.confirmed, got, warnings], [['b'], ['b'], [mismatch]]);
   });
 
   it('does not apply to another event that has copied the headers', async () => {
     const bus = cluster.bus('b');
     newer.subscribe(bus, ({ headers }) => bus.publish('/billed', 1, { headers }));
-    defineEvent('/billed', { version: '1.0.0', strictVersions: true }).subscribe(bus, () => void got.push('billed'));
+    defineEvent('/billed', { version: '1.0.0' }).subscribe(bus, () => void got.push('billed'));
     assert.deepEqual([await publish(newer), warnings], [['billed'], []]);
   });
 

@@ -9,6 +9,7 @@ import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
 import type { BusHooks, Draft } from '../../../src/cluster/bus/hooks.ts';
 import type { BusEvent, BusFault } from '../../../src/cluster/bus/api.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 
 /** User code may throw, return and pass anything. */
 describe('the bus', () => {
@@ -56,7 +57,7 @@ describe('the bus', () => {
     });
     const first = bus.subscribe('/t', () => twice, { concurrencyMax: 1 });
     const second = bus.subscribe('/t', () => broken);
-    const report = await sim.settle(bus.publishConfirmed('/t', 1, { level: 'handled' }), 10);
+    const report = await sim.settle(bus.publishConfirmed('/t', 1, { level: 'handled' }).catch(recoverReport), 10);
     assert.deepEqual(report.missing, [{ node: 'one', why: 'handler-failed' }]);
     assert.deepEqual([first.stats.handled, second.stats.failed, faults.length], [1, 1, 1]);
     bus.publish('/t', 2);
@@ -149,7 +150,7 @@ describe('a pending operation when the bus stops', () => {
       bus.requestMany('/q', 1)[Symbol.asyncIterator]().next(),
       subscription.ready({ scope: 'cluster' }),
     ]);
-    const confirmed = bus.publishConfirmed('/t', 1, { level: 'handled' });
+    const confirmed = bus.publishConfirmed('/t', 1, { level: 'handled' }).catch(recoverReport);
     await sim.runAsync(1);
     bus.stop();
     assert.deepEqual((await sim.settle(requests, 0)).map(codeOf), ['stopped', 'stopped', undefined]);

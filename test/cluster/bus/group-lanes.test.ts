@@ -79,7 +79,7 @@ describe('bus/lossless groups', () => {
       const stuck = await join(cluster, 'b', { strategy, handleMs: 1e9 }, () => undefined);
       await join(cluster, 'c', { strategy, handleMs: 0 }, () => void (got += 1));
       for (const name of ['a', 'b']) {
-        const published = cluster.bus(name).publishFrom('/g', count(name, 3000));
+        const published = cluster.bus(name).publishFrom('/g', count(name, 3000), { level: 'accepted' });
         assert.equal((await cluster.sim.settle(published, 60_000)).receipt.dropped, 0);
       }
       await cluster.sim.runAsync(500);

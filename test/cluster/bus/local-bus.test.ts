@@ -9,6 +9,7 @@ import type { ClusterError } from '../../../src/base/errors.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type BusEvent, type BusFault, groupStrategies, type OverflowPolicy } from '../../../src/cluster/bus/api.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 
 describe('bus/local', () => {
   describe('topics', () => {
@@ -192,10 +193,10 @@ describe('bus/local', () => {
       });
     }
 
-    it('defaults to 256 concurrent handlers and a queue of 1024 that drops the oldest', async () => {
+    it('defaults to 256 concurrent handlers, and with a policy to a queue of 1024', async () => {
       const { bus, sim } = createBus();
       const got: unknown[] = [];
-      bus.subscribe('/a', ({ value }) => (got.push(value), sim.settleLater(10)));
+      bus.subscribe('/a', ({ value }) => (got.push(value), sim.settleLater(10)), { overflow: 'drop-oldest' });
       const values = Array.from({ length: 1300 }, (_, index) => index);
       bus.publishMany('/a', values);
       assert.equal(got.length, 256);
@@ -455,10 +456,13 @@ describe('bus/local', () => {
       assert.deepEqual(first.confirmed, ['one']);
       assert.deepEqual(first.missing, []);
       bus.subscribe('/a', () => assert.fail());
-      const second = await sim.settle(bus.publishConfirmed('/a', 1, { level: 'handled' }), 100);
+      const second = await sim.settle(bus.publishConfirmed('/a', 1, { level: 'handled' }).catch(recoverReport), 100);
       assert.deepEqual(second.missing, [{ node: 'one', why: 'handler-failed' }]);
       bus.subscribe('/a', () => new Promise(() => undefined));
-      const third = await sim.settle(bus.publishConfirmed('/a', 1, { level: 'handled', timeoutMs: 20 }), 100);
+      const third = await sim.settle(
+        bus.publishConfirmed('/a', 1, { level: 'handled', timeoutMs: 20 }).catch(recoverReport),
+        100,
+      );
       assert.deepEqual(third.missing, [{ node: 'one', why: 'deadline' }]);
     });
 
@@ -577,14 +581,14 @@ describe('bus/local', () => {
       assert.equal(cancelled, 1);
     });
 
-    it('times out after 10 seconds by default, and a confirmation after 5', async () => {
+    it('times out after 10 seconds by default, and a confirmation after 30', async () => {
       const { bus, sim } = createBus();
       bus.subscribe('/a', () => new Promise(() => undefined));
       bus.respond('/a', () => new Promise(() => undefined));
       const endsAt = (promise: Promise<unknown>): Promise<number> =>
         Promise.allSettled([promise]).then(() => sim.now());
       const ends = [bus.request('/a', 1), bus.publishConfirmed('/a', 1, { level: 'handled' })].map(endsAt);
-      assert.deepEqual(await sim.settle(Promise.all(ends), 20_000), [10_000, 5000]);
+      assert.deepEqual(await sim.settle(Promise.all(ends), 40_000), [10_000, 30_000]);
     });
 
     it('is cancelled by its caller with an AbortSignal, and passes a signal to its responder', async () => {

@@ -23,6 +23,7 @@ describe('bus/publish-from an Observable', () => {
 
   it('rejects and closes the source when the bus has stopped', async () => {
     const { bus, sim } = createBus();
+    bus.subscribe('/t', () => undefined);
     const source = new Subject<number>();
     const report = bus.publishFrom('/t', source);
     source.next(1);
@@ -103,6 +104,7 @@ describe('bus/publish-from a credit source', () => {
       await sim.runAsync(1);
       assert.ok(source.made() <= got.length + 7, `${source.made()} made, ${got.length} handled`);
     }
+    doors.shift()?.();
     const { published, droppedAtSource, receipt } = await sim.settle(report, 10);
     assert.deepEqual([published, droppedAtSource, receipt.dropped], [100, 0, 0]);
     assert.deepEqual(got, [...Array.from({ length: 100 }).keys()]);
@@ -158,6 +160,7 @@ describe('bus/publish-from a credit source', () => {
 
   it('closes a source that sends more than its credit', async () => {
     const { bus, sim } = createBus();
+    bus.subscribe('/t', () => undefined);
     let signal: AbortSignal | undefined;
     const flood = fromCredit<number>((request) => {
       ({ signal } = request);
@@ -171,6 +174,7 @@ describe('bus/publish-from a credit source', () => {
 
   it('aborts the source when the bus stops', async () => {
     const { bus, sim } = createBus();
+    bus.subscribe('/t', () => undefined);
     let request: CreditRequest<number> | undefined;
     const report = bus.publishFrom(
       '/t',

@@ -20,7 +20,7 @@ describe('bus/publish-options', () => {
     'headers that are no object': [{ headers: null }, 'invalid-options'],
     'headers that are a list': [{ headers: ['a'] }, 'invalid-options'],
     'a header that is undefined': [{ headers: { name: undefined } }, 'invalid-options'],
-    'a misspelt option': [{ ttl: 5 }, 'invalid-options'],
+    'a misspelt option': [{ tll: 5 }, 'invalid-options'],
   };
 
   for (const [name, [options, code]] of Object.entries(refused)) {
@@ -67,33 +67,33 @@ describe('bus/publish-options', () => {
     const throwing: readonly (readonly [() => unknown, RegExp])[] = [
       [
         () => bus.publish('/t', 1, given(5)),
-        /the options of publish: give an object of key, headers, ttlMs, exceptGroups, not 5/,
+        /the options of publish: give an object of key, headers, ttl, exceptGroups, not 5/,
       ],
       [() => bus.publish('/t', 1, given(null)), /the options of publish: .* not null/],
       [() => bus.publish(given(5), 1), /\[invalid-topic\] a topic must be a string, not 5/],
       [() => bus.broadcast(given(undefined), 1), /\[invalid-topic\] a pattern must be a string, not undefined/],
       [() => bus.publishMany('/t', given('abc')), /values: give an array .* not 'abc'/],
       [() => bus.publishMany('/t', given(5)), /values: give an array/],
-      [() => bus.publishMany('/t', [], given({ ttl: 5 })), /publish takes no option ttl; give key, headers, ttlMs/],
+      [() => bus.publishMany('/t', [], given({ header: {} })), /publishMany takes no option header.*headers/],
       [() => bus.explain(given(5)), /a topic must be a string/],
       [() => bus.tap('/t', given({ sampel: 1 })), /tap takes no option sampel/],
       [() => bus.observe(given(5)), /\[invalid-topic\]/],
-      [() => bus.observe('/t', given({ foo: 1 })), /a subscription takes no option foo/],
+      [() => bus.observe('/t', given({ foo: 1 })), /observe takes no option foo/],
       [() => bus.onFault(given(5)), /the listener: give a function, not 5/],
     ];
     for (const [run, message] of throwing) assert.throws(run, message);
     const rejecting: readonly (readonly [Promise<unknown>, RegExp])[] = [
       [bus.publishConfirmed('/t', 1, given(null)), /the options of publishConfirmed: .* not null/],
-      [bus.publishConfirmed('/t', 1, given({ level: 'delivered', timeout: 1 })), /takes no option timeout/],
+      [bus.publishConfirmed('/t', 1, given({ level: 'delivered', timeut: 1 })), /takes no option timeut/],
       [bus.publishConfirmed(given(5), 1, { level: 'delivered' }), /a topic must be a string/],
       [bus.publishFrom('/t', given([1])), /source: give an AsyncIterable, an Observable .* not an array/],
       [bus.publishFrom('/t', given(null)), /source: give .* not null/],
       [bus.publishFrom('/t', oneValue(), given({ over: 1 })), /publishFrom takes no option over/],
-      [bus.publishFrom('/t', of(1), given({ overflow: 'x' })), /overflow: give one of .* not 'x'/],
+      [bus.publishFrom('/t', of(1), given({ overflow: 'x' })), /overflow: give .*drop-oldest.* not 'x'/],
       [bus.request(given(5), 1), /a topic must be a string/],
       [bus.request('/q', 1, given({ answersMax: 2 })), /request takes no option answersMax/],
       [bus.request('/q', 1, given({ cancel: new AbortController().signal })), /an AbortSignal as signal/],
-      [bus.request('/q', 1, given({ signal: {} })), /signal: give an AbortSignal, not an object/],
+      [bus.request('/q', 1, given({ signal: {} })), /signal: give an AbortSignal/],
     ];
     for (const [promise, message] of rejecting) await assert.rejects(promise, message);
     await cluster.stop();

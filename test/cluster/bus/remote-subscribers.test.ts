@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.ts';
 import type { BusFault, GroupStrategy } from '../../../src/cluster/bus/api.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 import { TestCluster } from './three-nodes.ts';
 
 class Order {
@@ -26,7 +27,7 @@ describe('a publisher and its local subscriptions', () => {
       { ...alone, dropped: 1 },
       { ...alone, dropped: 1 },
     ]);
-    const confirmed = bus.publishConfirmed('/order', order);
+    const confirmed = bus.publishConfirmed('/order', order).catch(recoverReport);
     const { missing, confirmed: names } = await cluster.sim.settle(confirmed, 100);
     assert.deepEqual([missing, names], [[{ node: 'other', why: 'dropped' }], ['shop']]);
     tap.unsubscribe();

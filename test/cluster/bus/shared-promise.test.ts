@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 
 describe('events whose handlers return the same promise', () => {
   it('complete individually and in order, and release their capacity', async () => {
@@ -13,7 +14,7 @@ describe('events whose handlers return the same promise', () => {
     const subscription = bus.subscribe('/a', ({ value }) => writes[Number(value)], { concurrencyMax: 4 });
     const order: string[] = [];
     const all = [0, 0, 1, 1, 1, 0, 0].map(async (write, at) => {
-      const { missing } = await bus.publishConfirmed('/a', write, { level: 'handled' });
+      const { missing } = await bus.publishConfirmed('/a', write, { level: 'handled' }).catch(recoverReport);
       order.push(`${at} ${missing[0]?.why ?? 'handled'}`);
     });
     ends[1]?.(false);

@@ -15,7 +15,7 @@ describe('a source passed to publishFrom', () => {
     async function* numbers(): AsyncGenerator<number> {
       for (; given < 1_000_000; given += 1) yield given;
     }
-    const report = bus.publishFrom('/t', numbers());
+    const report = bus.publishFrom('/t', numbers(), { level: 'accepted' });
     await new Promise((resolve) => {
       setTimeout(resolve, 0);
     });
@@ -100,7 +100,7 @@ describe('a source passed to publishFrom', () => {
         for (let left = count; left > 0; left -= 1) request.next((next += 1));
       });
     });
-    const report = cluster.bus('a').publishFrom('/t', source, { waitForSubscribers: true });
+    const report = cluster.bus('a').publishFrom('/t', source, { waitForSubscribers: true, level: 'accepted' });
     await cluster.sim.runAsync(1000);
     const options = { overflow: 'block', queueMax: 1, concurrencyMax: 1 } as const;
     const subscription = cluster.bus('b').subscribe('/t', ({ value }) => void got.push(value), options);

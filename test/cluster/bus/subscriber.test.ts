@@ -6,6 +6,7 @@ import { Subscriber } from '../../../src/cluster/bus/subscriber.ts';
 import { createSubscriptionFilter } from '../../../src/cluster/bus/subscription-filter.ts';
 import type { EventHandler, SubscribeOptions } from '../../../src/cluster/bus/api.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
+import { QueueBudget } from '../../../src/cluster/bus/queue-budget.ts';
 
 describe('bus/subscriber', () => {
   it('reports capacity, idleness and progress when a gate opens and its handler returns synchronously', () => {
@@ -84,7 +85,12 @@ describe('bus/subscriber', () => {
 });
 
 function createSubscriber(handler: EventHandler, options: SubscribeOptions): Subscriber {
-  const host = { clock: new Simulator({ seed: 1 }), onFault: () => undefined, onOverflow: () => undefined };
+  const host = {
+    clock: new Simulator({ seed: 1 }),
+    budget: new QueueBudget(Infinity),
+    onFault: () => undefined,
+    onOverflow: () => undefined,
+  };
   const setup = { options: resolveSubscribeOptions(options), order: 0, filter: createSubscriptionFilter('/**') };
   return new Subscriber(host, handler, setup);
 }

@@ -1,6 +1,7 @@
 /** Stored resources with field names and values that the manual no longer has. `samples.json` shows their YAML. */
 import assert from 'node:assert/strict';
 import type { ClusterNode } from '../../../src/index.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 import { eventually } from '../../integration/process-fixture.ts';
 import { assertAsRecorded } from '../differences.ts';
 import { connectClient, createKeptEnd } from '../plant.ts';
@@ -117,7 +118,7 @@ async function checkMeanings(
   chat.got.length = 0;
   let hasFailed = false;
   const subscription = node.bus.subscribe('/failed', () => void (hasFailed = true));
-  await node.bus.publishConfirmed('/post', 1, { level: 'handled' });
+  await node.bus.publishConfirmed('/post', 1, { level: 'handled' }).catch(recoverReport);
   await eventually('the rule gives up', () => hasFailed);
   subscription.stop();
   assert.equal(chat.got.length, 4, '`times` counts the attempts after the first one');

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { filter, firstValueFrom } from 'rxjs';
 import { readField } from '../../../src/base/errors.ts';
 import type { ClusterNode } from '../../../src/index.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 import { eventually } from '../../integration/process-fixture.ts';
 import { readValues } from '../plant.ts';
 
@@ -67,7 +68,7 @@ async function fillRule({ bus }: ClusterNode): Promise<void> {
   let hasOutput = false;
   const subscription = bus.subscribe('/tallied', () => void (hasOutput = true));
   await eventually('the rule has its first event', async () => {
-    if (!hasOutput) await bus.publishConfirmed('/tally/a', 7, handled);
+    if (!hasOutput) await bus.publishConfirmed('/tally/a', 7, handled).catch(recoverReport);
     return hasOutput;
   });
   subscription.stop();

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { BrokerFixture, subscribed } from './broker-fixture.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 
 const long = Array.from({ length: 70_000 }, () => 1);
 const photo = new Uint8Array(2 ** 20 + 1);
@@ -16,7 +17,9 @@ describe('a long value from an edge for MQTT clients', () => {
 
   it('is not confirmed if the broker refuses it', async () => {
     const fixture = await new BrokerFixture().start();
-    const confirmed = fixture.bus.publishConfirmed('/mqtt/a', { photo }, { ...ofHall, level: 'handled' });
+    const confirmed = fixture.bus
+      .publishConfirmed('/mqtt/a', { photo }, { ...ofHall, level: 'handled' })
+      .catch(recoverReport);
     const { missing } = await fixture.simulator.settle(confirmed, 1000);
     assert.deepEqual(
       missing.map(({ why }) => why),

@@ -137,16 +137,18 @@ export class PlainCluster {
   #add(entry: Entry): BusSubscription {
     if (this.refuse !== undefined) throw this.refuse;
     this.#entries.push(entry);
+    const stop = (): void => {
+      const at = this.#entries.indexOf(entry);
+      if (at >= 0) this.#entries.splice(at, 1);
+    };
     return {
       id: String(this.#entries.length),
       revision: 0,
       stats: { received: 0, handled: 0, dropped: 0, failed: 0, queued: 0 },
       ready: async () => undefined,
       update: () => undefined,
-      stop: () => {
-        const at = this.#entries.indexOf(entry);
-        if (at >= 0) this.#entries.splice(at, 1);
-      },
+      stop,
+      [Symbol.asyncDispose]: async () => stop(),
     };
   }
 }

@@ -45,7 +45,7 @@ describe('state/sinks', () => {
     await cluster.settle(throwing.ready({ scope: 'cluster' }));
     assert.deepEqual([await keep('b', 1, { level: 'handled' }), await keep('b', 1)], ['refused', 'kept']);
     throwing.stop();
-    const full = { concurrencyMax: 1, queueMax: 1, overflow: 'drop-newest' } as const;
+    const full = { concurrencyMax: 1, queueMax: 1, overflow: 'error' } as const;
     await cluster.settle(bus.subscribe('/in/x', () => new Promise(() => undefined), full).ready({ scope: 'cluster' }));
     assert.deepEqual([await keep('b', 1), await keep('b', 2)], ['kept', 'kept']);
     assert.equal(await keep('b', 3, { level: 'handled' }), 'retry');

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.ts';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 import { fillDisk } from '../../testing/fill-disk.ts';
 
 const data = { data: 'data', copies: 1 } as const;
@@ -25,7 +26,7 @@ describe('a stream on a disk with faults', () => {
     const definition = { topics: ['/t'], whenFull: 'refuse' } as const;
     await cluster.settle(cluster.node('a').streams.define('log', definition), 10_000);
     const publish = async (value: unknown): Promise<boolean> => {
-      const publishing = cluster.node('a').bus.publishConfirmed('/t', value, { level: 'handled' });
+      const publishing = cluster.node('a').bus.publishConfirmed('/t', value, { timeout: '5s' }).catch(recoverReport);
       return (await cluster.settle(publishing, 20_000)).missing.length === 0;
     };
     await publish('before');

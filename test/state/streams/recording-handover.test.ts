@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.ts';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 3);
 
@@ -72,7 +73,7 @@ class Recording {
       this.sent[name] += 1;
       if (name === 'p') bus.publish('/p', number);
       else {
-        const { confirmed, missing } = await bus.publishConfirmed('/q', number, { level: 'handled' });
+        const { confirmed, missing } = await bus.publishConfirmed('/q', number, { timeout: '5s' }).catch(recoverReport);
         if (confirmed.length > 0 && missing.length === 0) this.handled.push(number);
       }
       await sleep(parts.clock, 1);

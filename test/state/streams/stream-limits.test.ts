@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { lastValueFrom } from 'rxjs';
 import type { EventStream, StreamDefinition, StreamGap } from '../../../src/state/streams/api.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 
 describe('a stream at its limits', () => {
   let cluster: SimCluster;
@@ -116,7 +117,9 @@ describe('a stream at its limits', () => {
     await cluster.settle(stream.append(1, { topic: '/old' }));
     const { streams, bus } = cluster.node('b');
     await cluster.settle(streams.update('jobs', { topics: ['/new'] }));
-    for (const topic of ['/old', '/new']) await cluster.settle(bus.publishConfirmed(topic, 2, { level: 'handled' }));
+    for (const topic of ['/old', '/new']) {
+      await cluster.settle(bus.publishConfirmed(topic, 2, { level: 'handled' }).catch(recoverReport));
+    }
     const gaps: StreamGap[] = [];
     const reading = stream.read({ untilNow: true, topics: '/new', onGap: (gap) => gaps.push(gap) });
     assert.equal((await cluster.settle(lastValueFrom(reading.toObservable()))).sequence, 3);

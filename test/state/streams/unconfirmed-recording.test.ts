@@ -3,6 +3,7 @@ import { must } from '../../../src/base/assert.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import { streams } from '../../../src/state/streams/feature.ts';
+import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
 import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('a leader that is replaced while a recorded event awaits replication', () => {
@@ -18,7 +19,7 @@ describe('a leader that is replaced while a recorded event awaits replication', 
       cluster.network.faults.cut('a', other);
       cluster.network.faults.cut(other, 'a');
     }
-    const publishing = cluster.node('a').bus.publishConfirmed('/jobs/1', 'two', { level: 'handled' });
+    const publishing = cluster.node('a').bus.publishConfirmed('/jobs/1', 'two', { timeout: '5s' }).catch(recoverReport);
     await nodes.append('b', 'three');
     await cluster.pass(12_000);
     cluster.network.faults.heal();

@@ -202,6 +202,11 @@ export class ClusterOutlet implements Outlet {
     return peers.length + lanes.length > 0;
   }
 
+  hasUngrouped(route: Route, node: string): boolean {
+    const { peers, lanes } = this.#asRoute(route);
+    return peers.some(({ id }) => id.name === node) || lanes.some(({ peer }) => peer.id.name === node);
+  }
+
   send(message: Outgoing): SendResult {
     const { route, bypassed } = message;
     // Without a route, the event goes only to `message.winners`, the nodes that were chosen for groups.

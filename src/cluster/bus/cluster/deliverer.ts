@@ -51,7 +51,7 @@ export class Deliverer {
     const event = this.#decode(peer, received, lossless !== undefined);
     if (event === undefined) return handledCode.failed;
     // Confirmation mode 2 means that the publisher waits until the handlers have finished.
-    const handlersDone = received.head.confirm === 2 ? new Barrier() : undefined;
+    const handlersDone = received.head.confirm === 2 ? new Barrier(received.head.isPaced) : undefined;
     this.#core.delivery.deliver(recipients ?? noRecipients, chosenSubscribers, event, handlersDone);
     // The delivery is complete unless this node was chosen for a group that no longer has a member here.
     if (lossless !== undefined || chosenSubscribers.length >= received.won.length) {
@@ -66,7 +66,7 @@ export class Deliverer {
     this.#metrics.unwanted.add();
     // If the event was meant for a group, its last member here has left. Refuse, so that the sender chooses another
     // one.
-    return won.length > 0 ? handledCode.refused : handledCode.done;
+    return won.length > 0 ? handledCode.refused : handledCode.unwanted;
   }
 
   /**

@@ -26,10 +26,10 @@ export class LaneFeed {
   #isGranting = false;
 
   constructor(subscriber: Subscriber) {
-    const { queueMax, concurrencyMax } = subscriber.options;
+    const { queueMax, concurrency } = subscriber.options;
     this.#subscriber = subscriber;
     this.#batchMax = laneBatchMax(subscriber.options);
-    this.#reservedMax = Math.max(this.#batchMax, Math.floor(((queueMax + concurrencyMax) * 3) / 4));
+    this.#reservedMax = Math.max(this.#batchMax, Math.floor(((queueMax + concurrency) * 3) / 4));
     subscriber.state.onProgress = (): void => this.#grant();
   }
 

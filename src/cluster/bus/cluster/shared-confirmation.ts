@@ -76,7 +76,7 @@ export class SharedConfirmation implements ConfirmListener {
   }
 }
 
-/** Confirmation timeout, equal to the default of `publishConfirmed`. */
+/** Confirmation timeout. A delivery involves no handler, so it takes longer only if a node is unreachable. */
 const deadlineMs = 5000;
 
 /** Maximum copies per confirmation, so that the first events of a long turn do not wait for the last. */

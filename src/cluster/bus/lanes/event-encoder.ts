@@ -73,7 +73,8 @@ export class EventEncoder {
     const level = confirm === undefined || confirm.level === 'written' ? 0 : confirm.level === 'delivered' ? 1 : 2;
     const open = this.#slab.borrow();
     const event = beginEvent(open, valueEncoder, topic, topicId);
-    writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
+    const isPaced = confirm?.isPaced === true;
+    writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level, isPaced });
     writeValue(valueEncoder, message.value, open.writer);
     event.confirm = confirm;
     event.later = message.later;

@@ -18,7 +18,7 @@ import {
   readEventHead,
   readFrame,
   recordKind,
-  varintBytes,
+  writeHandledRecord,
   writeNumberRecord,
   writeRecord,
   type EventHead,
@@ -446,7 +446,8 @@ export class InLane {
     result.whenOpen(() => {
       const errorCode = result.isFinal ? handledCode.invalid : handledCode.failed;
       const failure = result.hasDropped ? handledCode.dropped : errorCode;
-      reports.settle(number, result.failed > 0 ? failure : handledCode.done);
+      const success = result.hasSubscriber ? handledCode.done : handledCode.unwanted;
+      reports.settle(number, result.failed > 0 ? failure : success);
     });
   }
 
@@ -455,7 +456,7 @@ export class InLane {
    * frame with the acknowledgement.
    */
   readonly #bufferResult = (number: number, code: number): void => {
-    writeResultRecord(this.#results, number, code);
+    writeHandledRecord(this.#results, number, code);
     if (this.#results.length >= resultsBytes) this.#sendResults();
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -591,12 +592,5 @@ function readChosenGroups(reader: ByteReader, bytes: Uint8Array, names: Repeated
 }
 
 function writeResultRecords(frame: ByteWriter, results: readonly (readonly [number, number])[]): void {
-  for (const [number, code] of results) writeResultRecord(frame, number, code);
-}
-
-function writeResultRecord(frame: ByteWriter, number: number, code: number): void {
-  frame.u8(recordKind.handled);
-  frame.varint(varintBytes(number) + 1);
-  frame.varint(number);
-  frame.u8(code);
+  for (const [number, code] of results) writeHandledRecord(frame, number, code);
 }

@@ -140,5 +140,6 @@ function handledOutcome(code: number): ConfirmOutcome {
   if (code === handledCode.refused) return 'refused';
   if (code === handledCode.invalid) return 'invalid';
   if (code === handledCode.dropped) return 'handler-dropped';
+  if (code === handledCode.unwanted) return 'unwanted';
   return code === handledCode.done ? 'confirmed' : 'handler-failed';
 }

@@ -1,6 +1,6 @@
 import { type ByteReader, retainedBytesMax } from '../../../base/bytes.ts';
 import { after, type Clock } from '../../../base/clock.ts';
-import { readGroupName, recordKind } from '../machine/bus-frame.ts';
+import { readGroupName, readHandledCode, recordKind } from '../machine/bus-frame.ts';
 import { ackEventsMax } from '../machine/receive-window.ts';
 import { SendWindow, type NumberRange, type SendWindowLimits } from '../machine/send-window.ts';
 import type { Link, StreamFault } from '../../link/api.ts';
@@ -149,11 +149,14 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * False while unsent events fill half of the window, so that `publishFrom` should pause. `onCapacity` signals when to
+   * False while many events are unsent, or some are and half of the window is full, so that `publishFrom` should pause. `onCapacity` signals when to
    * continue.
    */
   get hasCapacity(): boolean {
-    const capacity = this.#window.unsentCount < this.#options.window.eventsMax / 2;
+    const { unsentCount, heldBytes } = this.#window;
+    const { eventsMax, bytesMax } = this.#options.window;
+    const capacity =
+      unsentCount === 0 || (unsentCount < Math.min(eventsMax / 2, backlogMax) && heldBytes < bytesMax / 2);
     if (!capacity) this.#wasFull = true;
     return capacity;
   }
@@ -296,7 +299,7 @@ export class OutLane implements LaneStreamOwner {
       }
     } else if (kind === recordKind.handled) {
       const number = reader.varint();
-      const code = reader.u8();
+      const code = readHandledCode(reader);
       if (reader.ok && number <= this.#window.sent && this.#confirms.handled(number, code)) this.#host.onRefused(this);
     } else if (kind === recordKind.load) {
       const load = reader.varint();
@@ -500,6 +503,9 @@ const eagerFlushBytes = 8300;
 
 /** Estimated memory overhead of a queued event, in addition to its encoded bytes. */
 const eventOverheadBytes = 64;
+
+/** Number of unsent events from which the peer counts as busy, so that groups prefer their other members. */
+const backlogMax = 8192;
 
 const reopenMs = 200;
 

@@ -26,7 +26,7 @@ import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../
  *
  *     resume      known u8, received varint           always the first record
  *     ack         number varint                       acknowledges everything up to this number
- *     handled     number varint, code u8              `handledCode` of a confirmed event, or of one that a group lost
+ *     handled     number varint, code u8 [1 u8]       `handledCode` of a confirmed event, or of one that a group lost
  *     load        count varint, group text            queued and running events of a `least-pending` group's members
  */
 export const recordKind = {
@@ -61,6 +61,11 @@ export const handledCode = {
   dropped: 4,
   /** Handlers threw errors that the same event would cause again. */
   invalid: 5,
+  /**
+   * No subscription other than a tap got the event. On the wire it is `done` followed by the byte 1, so that a sender
+   * which does not know it sees no failure.
+   */
+  unwanted: 6,
 } as const;
 
 /** Begins a frame with the wire version of its link. */
@@ -80,6 +85,22 @@ export function writeNumberRecord(writer: ByteWriter, kind: number, number: numb
 export function writeRecord(writer: ByteWriter, kind: number, body: Uint8Array): void {
   writer.u8(kind);
   writer.block(body);
+}
+
+/** Writes the result of an event, a `handledCode`. */
+export function writeHandledRecord(writer: ByteWriter, number: number, code: number): void {
+  const isUnwanted = code === handledCode.unwanted;
+  writer.u8(recordKind.handled);
+  writer.varint(varintBytes(number) + (isUnwanted ? 2 : 1));
+  writer.varint(number);
+  if (isUnwanted) writer.u8(handledCode.done);
+  writer.u8(isUnwanted ? 1 : code);
+}
+
+/** Reads the `handledCode` that follows the number in a `handled` record. */
+export function readHandledCode(reader: ByteReader): number {
+  const code = reader.u8();
+  return code === handledCode.done && reader.remaining > 0 && reader.u8() === 1 ? handledCode.unwanted : code;
 }
 
 /** Writes the number of events that this node's members of a group have queued or running. */
@@ -152,6 +173,8 @@ export interface EventHead {
    * handlers are done.
    */
   readonly confirm: number;
+  /** True if the publisher limits the number of its unconfirmed events, as `publishFrom` does. */
+  readonly isPaced: boolean;
 }
 
 /** Writes the head of an event without options; the value follows. */
@@ -169,6 +192,7 @@ export function writeEventHead(writer: ByteWriter, head: EventHead): void {
     (head.key === undefined ? 0 : flagKey) +
     (head.ttlMs === undefined ? 0 : flagTtl) +
     (head.broadcast ? flagBroadcast : 0) +
+    (head.isPaced ? flagPaced : 0) +
     (head.confirm << confirmShift);
   writer.u8(flags);
   writer.varint(head.topicId);
@@ -196,6 +220,7 @@ export const plainHead: EventHead = {
   key: undefined,
   ttlMs: undefined,
   confirm: 0,
+  isPaced: false,
 };
 
 /** Encoded length of `plainHead`. */
@@ -217,7 +242,8 @@ export function readEventHead(reader: ByteReader): EventHead | undefined {
   const ttlMs = (flags & flagTtl) === 0 ? undefined : reader.varint();
   if (!reader.ok) return undefined;
   const confirm = (flags >> confirmShift) & 3;
-  return { topicId, topic, broadcast: (flags & flagBroadcast) !== 0, headers, key, ttlMs, confirm };
+  const isPaced = (flags & flagPaced) !== 0;
+  return { topicId, topic, broadcast: (flags & flagBroadcast) !== 0, headers, key, ttlMs, confirm, isPaced };
 }
 
 /** Reads headers. If they are malformed, the reader is no longer `ok`. */
@@ -243,6 +269,7 @@ const flagKey = 2;
 const flagTtl = 4;
 const flagBroadcast = 8;
 const confirmShift = 4;
+const flagPaced = 64;
 
 /** The encoded length of a varint. */
 export function varintBytes(value: number): number {

@@ -87,7 +87,7 @@ export class GatewayHost {
       const options = {
         id: 'device commands',
         // Each gateway limits its own commands.
-        concurrencyMax: 65_536,
+        concurrency: 65_536,
         // Tells the bus whether this node has the device of a command topic.
         [hasTopic]: (topic: string) => this.#findCommandTarget(topic) !== undefined,
       };

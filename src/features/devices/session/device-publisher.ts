@@ -27,6 +27,7 @@ import { findReportId } from './report-ids.ts';
 import type { GatewayCounters } from './gateway-counters.ts';
 import { orderKeyOf, type ReportingDevice } from './online-devices.ts';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.ts';
+import { recoverReport } from '../../../cluster/bus/unconfirmed.ts';
 import { cloneData, dataDepthMax, isData, findDataError, isBytes } from '../../../base/data.ts';
 import { headersBytesMax, headersMax } from '../../../base/limits.ts';
 import { utf8Length } from '../../../base/text.ts';
@@ -360,7 +361,7 @@ export class DevicePublisher {
   ): Promise<MessageOutcome> {
     const { timeoutMs } = this.#acknowledge;
     const { bus, counters } = this.#deps;
-    const receipt = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers });
+    const receipt = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers }).catch(recoverReport);
     counters.published += 1;
     // `missing` lists the subscribers that did not confirm. `isFinal` means that a retry would fail for them too.
     if (receipt.dropped > 0 || receipt.missing.some(({ isFinal }) => isFinal !== true)) {

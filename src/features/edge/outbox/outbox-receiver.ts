@@ -5,6 +5,7 @@ import type { Principal } from '../../../cluster/access/principal.ts';
 import { isLabelSelector } from '../../../cluster/access/scope.ts';
 import { outdatedHeader, outdatedLengthMax, receivedHeader } from '../../../cluster/access/system-names.ts';
 import type { PublishOptions } from '../../../cluster/bus/api.ts';
+import { recoverReport } from '../../../cluster/bus/unconfirmed.ts';
 import type { FeatureHost } from '../../../host/feature.ts';
 import { perNode } from '../../../host/host-of.ts';
 import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
@@ -131,7 +132,11 @@ export class OutboxReceiver {
     if (!sinks.isDurable) this.#accept(entry);
     if (!isDelayed) return void clusterParts.bus.publish(topic, value, options);
     const confirm = { ...options, level: 'handled', timeoutMs: handledWaitMs } as const;
-    return clusterParts.bus.publishConfirmed(topic, value, confirm).then(() => undefined);
+    // The wait only paces a backlog. Sending the event again would repeat it for the subscribers that have handled it.
+    return clusterParts.bus
+      .publishConfirmed(topic, value, confirm)
+      .catch(recoverReport)
+      .then(() => undefined);
   }
 
   /** Returns the reason for a retry, or drops an event that would fail again. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { Undelivered } from '../../../../src/cluster/bus/event-bus.ts';
 import { ClusterError } from '../../../../src/base/errors.ts';
 import type { BusEvent, Gap } from '../../../../src/cluster/bus/api.ts';
+import { recoverReport } from '../../../../src/cluster/bus/unconfirmed.ts';
 import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/cluster', () => {
@@ -187,7 +188,10 @@ describe('bus/cluster', () => {
       }),
     ];
     for (const sub of subs) await cluster.sim.settle(sub.ready({ scope: 'cluster' }), 1000);
-    const handled = await cluster.sim.settle(cluster.bus('a').publishConfirmed('/x', 1, { level: 'handled' }), 6000);
+    const handled = await cluster.sim.settle(
+      cluster.bus('a').publishConfirmed('/x', 1, { level: 'handled' }).catch(recoverReport),
+      6000,
+    );
     assert.deepEqual(handled.confirmed, ['b']);
     assert.deepEqual(handled.missing, [{ node: 'c', why: 'handler-failed' }]);
     const delivered = await cluster.sim.settle(
@@ -337,7 +341,7 @@ describe('bus/cluster groups', () => {
     const report = await cluster.sim.settle(confirmed, 6000);
     assert.deepEqual(got, ['c']);
     assert.deepEqual(report.confirmed, ['c']);
-    assert.deepEqual(report.missing, [{ node: 'b', why: 'link-lost' }]);
+    assert.deepEqual(report.missing, []);
     await cluster.stop();
   });
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after } from '../../../../src/base/clock.ts';
+import { recoverReport } from '../../../../src/cluster/bus/unconfirmed.ts';
 import { CountedMetrics } from '../../../testing/counted-metrics.ts';
 import { TestCluster } from '../three-nodes.ts';
 
@@ -44,7 +45,7 @@ describe('bus/deliverer', () => {
     await cluster.add('a', 'b');
     const subscription = cluster.bus('b').subscribe('/command', () => assert.fail(), { overflow: 'block' });
     await cluster.sim.settle(subscription.ready({ scope: 'cluster' }), 1000);
-    const confirmed = cluster.bus('a').publishConfirmed('/command', 1, { level: 'handled' });
+    const confirmed = cluster.bus('a').publishConfirmed('/command', 1, { level: 'handled' }).catch(recoverReport);
     const { missing } = await cluster.sim.settle(confirmed, 6000);
     assert.deepEqual(missing, [{ node: 'b', why: 'handler-failed' }]);
     assert.equal(metrics.sum('scalebus_bus_events_forbidden_total'), 1);

@@ -6,6 +6,7 @@ import { laneBatchMax, resolveSubscribeOptions } from '../../../../src/cluster/b
 import { Subscriber } from '../../../../src/cluster/bus/subscriber.ts';
 import { createSubscriptionFilter } from '../../../../src/cluster/bus/subscription-filter.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
+import { QueueBudget } from '../../../../src/cluster/bus/queue-budget.ts';
 
 describe('bus/lane-feed', () => {
   it('reserves capacity for a waiting lane while the others hold their credit', async () => {
@@ -74,6 +75,7 @@ class Capacity {
   constructor(queueMax: number, concurrencyMax: number) {
     const host = {
       clock: new Simulator({ seed: 1 }),
+      budget: new QueueBudget(Infinity),
       onFault: () => undefined,
       onOverflow: () => undefined,
     };

@@ -4,6 +4,7 @@ import type { BusEvent } from '../../../../src/cluster/bus/api.ts';
 import { groupCases } from './bus-groups.ts';
 import { BusTestContext, hasCode, type BusFixture, type BusCases } from './bus-context.ts';
 import { describeCases, type TestRunner, useFixture } from '../../../../src/testing/conformance/suite.ts';
+import { recoverReport } from '../../../../src/cluster/bus/unconfirmed.ts';
 
 /** Tests that every implementation of `BusApi` must pass, on one node and on several. */
 export function checkBus(runner: TestRunner, name: string, make: () => Promise<BusFixture>): void {
@@ -126,7 +127,7 @@ const cases: BusCases = {
     const good = await setup.settle(setup.buses[0].publishConfirmed('/c', 1, { level: 'handled' }));
     assert.deepEqual([good.confirmed.length, good.missing.length, good.resent], [1, 0, false]);
     await setup.subscribe(2, '/c', () => Promise.reject(new Error('no')));
-    const bad = await setup.settle(setup.buses[0].publishConfirmed('/c', 1, { level: 'handled' }));
+    const bad = await setup.settle(setup.buses[0].publishConfirmed('/c', 1, { level: 'handled' }).catch(recoverReport));
     assert.deepEqual(
       bad.missing.map(({ why }) => why),
       ['handler-failed'],

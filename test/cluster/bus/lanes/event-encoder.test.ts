@@ -3,6 +3,7 @@ import { eventBytesMax } from '../../../../src/base/limits.ts';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.ts';
 import type { LaneCodec, LaneEncoder } from '../../../../src/io/codec/api.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../../../src/cluster/bus/unconfirmed.ts';
 import { TestCluster } from '../three-nodes.ts';
 
 describe('bus/event-encoder', () => {
@@ -19,7 +20,7 @@ describe('bus/event-encoder', () => {
     bus.onFault(({ kind, error }) => faults.push(`${kind} ${error.code}`));
     assert.equal(bus.publish('/t', tooLarge).dropped, 1);
     assert.equal(bus.publish('/t', tooLarge, { key: 'k' }).dropped, 1);
-    const { missing } = await bus.publishConfirmed('/t', tooLarge, { level: 'delivered' });
+    const { missing } = await bus.publishConfirmed('/t', tooLarge, { level: 'delivered' }).catch(recoverReport);
     assert.deepEqual(missing, [{ node: 'b', why: 'dropped' }]);
     assert.deepEqual(
       faults,

@@ -119,7 +119,7 @@ function frameOf(count: number, first = 1, value?: string, confirm: 0 | 2 = 2): 
   const head = { topicId: 0, topic: '/n', broadcast: false, headers: undefined, key: undefined, ttlMs: undefined };
   for (let index = 0; index < count; index += 1) {
     const body = new ByteWriter();
-    writeEventHead(body, { ...head, confirm });
+    writeEventHead(body, { ...head, isPaced: false, confirm });
     body.bytes(createMsgpackCodec().encode(value ?? index));
     writeRecord(frame, recordKind.event, body.view());
   }

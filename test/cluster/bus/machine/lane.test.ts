@@ -158,6 +158,7 @@ describe('protocol/bus frames', () => {
       key: fc.option(text, { nil: undefined }),
       ttlMs: fc.option(fc.nat(), { nil: undefined }),
       confirm: fc.nat(2),
+      isPaced: fc.boolean(),
       value: fc.uint8Array({ maxLength: 50 }),
     });
     await fc.assert(

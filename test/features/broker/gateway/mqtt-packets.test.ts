@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { generate } from 'mqtt-packet';
-import { checkPublishOptions } from '../../../../src/cluster/bus/publish-options.ts';
+import { checkEventOptions } from '../../../../src/cluster/bus/event-options.ts';
 import { headersBytesMax, headersMax } from '../../../../src/base/limits.ts';
 import { propertiesToHeaders } from '../../../../src/features/broker/gateway/mqtt-packets.ts';
 import { countHop } from '../../../../src/features/rules/rule-hops.ts';
@@ -43,7 +43,7 @@ describe('user properties of an MQTT message', () => {
     ]) {
       const { headers } = propertiesToHeaders(Object.entries<string>(properties));
       assert.ok(Object.keys(headers).length > 0);
-      checkPublishOptions({ headers: countHop(ruleMessage(1, { headers }), '/out', 'forward') });
+      checkEventOptions({ headers: countHop(ruleMessage(1, { headers }), '/out', 'forward') });
     }
   });
 });

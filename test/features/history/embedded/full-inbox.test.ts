@@ -3,6 +3,7 @@ import { must } from '../../../../src/base/assert.ts';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.ts';
 import { neverCancelled, runSimHistory } from '../../../testing/scenarios/history/sim-history.ts';
 import { healthOf } from '../../../../src/host/node-health.ts';
+import { recoverReport } from '../../../../src/cluster/bus/unconfirmed.ts';
 import { TenantSite } from '../../../cluster/access/tenant-site.ts';
 import { allTimes, LoneHistory } from './lone-history.ts';
 
@@ -16,7 +17,9 @@ async function report({ node, cluster, todayMs }: LoneHistory, from: number, to:
   const confirmed = [];
   for (let n = from; n < to; n += 1) {
     const value = { timeMs: todayMs + n, properties: { n, text } };
-    const { missing } = await cluster.settle(node.bus.publishConfirmed(topic, value, { level: 'handled' }));
+    const { missing } = await cluster.settle(
+      node.bus.publishConfirmed(topic, value, { timeout: '5s' }).catch(recoverReport),
+    );
     if (missing.length === 0) confirmed.push(n);
   }
   return confirmed;

@@ -6,6 +6,7 @@ import { addsUp, findArrivalViolations } from './bridge-checker.ts';
 import { type Arrival, SimTarget, targetFaults } from './sim-target.ts';
 import { ChaosRun } from '../../chaos-run.ts';
 import { pickRandom } from '../../../../src/base/random.ts';
+import { recoverReport } from '../../../../src/cluster/bus/unconfirmed.ts';
 
 /**
  * Simulates a bridge that queues events on disk and forwards them to one of three external MQTT servers (the targets),
@@ -161,10 +162,12 @@ class BridgeRun {
   async #publish(name: string): Promise<void> {
     const { bus, epoch } = this.#chaos.cluster.node(name);
     const value = (this.#published += 1);
-    const { missing: unconfirmedNodes, dropped } = await bus.publishConfirmed(`/plant/${name}/${epoch}`, value, {
-      level: 'handled',
-      timeoutMs: 120_000,
-    });
+    const { missing: unconfirmedNodes, dropped } = await bus
+      .publishConfirmed(`/plant/${name}/${epoch}`, value, {
+        level: 'handled',
+        timeoutMs: 120_000,
+      })
+      .catch(recoverReport);
     // The publish is confirmed if no node failed to handle the event, and none dropped it.
     if (unconfirmedNodes.length + dropped === 0) this.#confirmed.add(value);
   }

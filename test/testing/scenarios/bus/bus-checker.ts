@@ -71,8 +71,8 @@ export class BusChecker {
     const event = this.#find(value);
     for (const { subscription, revision } of event?.expected ?? []) {
       if (!nodes.includes(subscription.node) || subscription.isStopped || subscription.revision !== revision) continue;
-      // An event that the subscription's own overflow policy dropped was not lost in transit.
-      if (subscription.dropped() > 0 || event?.deliveredTo.has(subscription) === true) continue;
+      // A publisher does not wait for a lossy subscription. Any other one must have the event, even if it drops some.
+      if (subscription.isLossy || event?.deliveredTo.has(subscription) === true) continue;
       this.violations.push(`${eventIdOf(value)} was confirmed as handled and is not at ${subscription.name}`);
     }
   }
@@ -209,6 +209,8 @@ export class CheckedSubscription {
    */
   expectsEvents = false;
   isStopped = false;
+  /** True if the subscription names a lossy `overflow`. */
+  isLossy = false;
   /** Incremented by each update of the patterns. */
   revision = 0;
   /** Returns the number of events that the real subscription has dropped. */

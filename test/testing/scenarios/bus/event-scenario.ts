@@ -13,6 +13,7 @@ import { GroupChecker } from './group-checker.ts';
 import { findInterestErrors } from './interest-checker.ts';
 import { RequestChecker } from './request-checker.ts';
 import { SimCluster } from '../../../../src/testing/sim-cluster.ts';
+import { recoverReport } from '../../../../src/cluster/bus/unconfirmed.ts';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.ts';
 import type { SubscriptionSettings } from './random-subscriptions.ts';
 
@@ -272,7 +273,9 @@ class EventRun {
     const topic = pickRandom(this.#random, everyTopic);
     const value = this.#createValue(host, topic);
     const level = this.#random.below(2) === 0 ? 'handled' : 'delivered';
-    const report = host.node.bus.publishConfirmed(topic, value, { level, timeoutMs: requestTimeoutMs });
+    const report = host.node.bus
+      .publishConfirmed(topic, value, { level, timeoutMs: requestTimeoutMs })
+      .catch(recoverReport);
     this.#trackPending(host, `${level} confirmation of ${value.number} by ${host.generation}`, report, (outcome) => {
       this.#checker.published(value, outcome);
       this.#counts.confirmed += outcome.confirmed.length;

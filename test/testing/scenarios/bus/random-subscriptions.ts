@@ -1,5 +1,5 @@
 import { findRandom, pickRandom, type Random } from '../../../../src/base/random.ts';
-import type { BusApi, BusSubscription, OverflowPolicy } from '../../../../src/cluster/bus/api.ts';
+import type { BusApi, BusSubscription, SubscribeOptions } from '../../../../src/cluster/bus/api.ts';
 import type { BusChecker, CheckedSubscription } from './bus-checker.ts';
 
 /** A subscription and the checker's model of it. */
@@ -64,7 +64,7 @@ export class RandomSubscriptions {
     const checked = settings.checker.add(this.#owner.generation, patterns);
     const slowMs = random.below(settings.slowEvery) === 0 ? 1 + random.below(settings.slowMaxMs) : 0;
     if (slowMs > 0) settings.count?.('slow', 1);
-    const overflow = pickRandom(random, overflows);
+    const { overflow } = pickRandom(random, overflows);
     const subscription = this.#owner.bus.subscribe(
       patterns,
       (event) => {
@@ -75,7 +75,7 @@ export class RandomSubscriptions {
       {
         overflow,
         queueMax: slowMs === 0 ? settings.queueMax : 40,
-        concurrencyMax: slowMs === 0 ? 256 : 1,
+        concurrency: slowMs === 0 ? 256 : 1,
         onGap: (gap) => {
           settings.count?.('gaps', 1);
           checked.onGap(gap);
@@ -89,6 +89,7 @@ export class RandomSubscriptions {
     // A lossless subscription receives its events on a channel of its own (a lane), which has the same number as the
     // subscription's id.
     if (overflow === 'block') checked.useLane(`lane ${subscription.id.replace('subscription-', '')}`);
+    checked.isLossy = overflow === 'drop-newest';
     checked.dropped = (): number => subscription.stats.dropped;
     checked.received = (): number => subscription.stats.received;
     this.entries = [...this.entries, { subscription, checked }];
@@ -148,4 +149,8 @@ export class RandomSubscriptions {
   }
 }
 
-const overflows: readonly OverflowPolicy[] = ['drop-oldest', 'drop-newest', 'block'];
+const overflows: readonly Pick<SubscribeOptions, 'overflow'>[] = [
+  {},
+  { overflow: 'drop-newest' },
+  { overflow: 'block' },
+];

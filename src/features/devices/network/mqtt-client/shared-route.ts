@@ -51,18 +51,18 @@ export function createSharedRoute(
       });
       return typeof outcome === 'string' ? throwIfRetry(outcome) : outcome.then(throwIfRetry);
     },
-    { group: { name: 'listener', strategy: 'by-key' }, overflow: 'drop-oldest' },
+    { group: { name: 'listener', strategy: 'by-key' }, queueMax: 1024 },
   );
   const forward = async (
     { topic, payload, qos, isRetained = false }: TransportMessage,
     key: string,
   ): Promise<MessageOutcome> => {
-    const delivery = await bus.publishConfirmed(
+    await bus.publishConfirmed(
       busTopic,
       { topic, payload: Uint8Array.from(payload), qos, isRetained },
-      { key, level: 'handled' },
+      { key, timeoutMs: 5000 },
     );
-    return delivery.missing.length > 0 || delivery.dropped > 0 ? 'retry' : 'taken';
+    return 'taken';
   };
   const route = (message: TransportMessage, preview: Decoded): MessageOutcome | Promise<MessageOutcome> => {
     // An item that waits for a directory query names its device in that query (`needs`).
