@@ -12,7 +12,7 @@ import { SeededRandom } from '../../src/base/random.ts';
 import { DeviceGateway } from '../../src/features/devices/gateway/device-gateway.ts';
 import { JsonProtocol } from '../../src/features/devices/gateway/json-protocol.ts';
 import type { MqttOptions } from '../../src/features/broker/gateway/mqtt-options.ts';
-import { GatewayServer } from '../../src/features/broker/gateway/gateway-server.ts';
+import { GatewayPreset } from '../../src/features/broker/gateway/gateway-preset.ts';
 import { SessionTable } from '../../src/features/devices/session/session-table.ts';
 import { NodeClock } from '../../src/io/nodejs/node-clock.ts';
 import { createPlainHost } from '../features/devices/plain-host.ts';
@@ -67,7 +67,7 @@ describe('MQTT over TCP', function overTcp() {
         const closed = new Promise<void>((resolve) => first.once('close', () => resolve()));
         await open.connect({ protocolVersion, clientId: 'b1' });
         await closed;
-        assert.equal(open.component.counters.clients, 1);
+        assert.equal(open.component.stats()['clients'], 1);
         await open.close();
       });
     });
@@ -80,7 +80,7 @@ describe('MQTT over TCP', function overTcp() {
     assert.equal(open.seen.length, 2);
     const old = await open.connect({ protocolVersion: 4, clientId: 'b2' });
     await old.publishAsync('boiler/b2/report', JSON.stringify({ text: 'x'.repeat(400_000) }), { qos: 1 });
-    assert.equal(open.component.counters.messagesRefused, 1);
+    assert.equal(open.component.stats()['messagesRefused'], 1);
     await old.publishAsync('boiler/b2/report', '{}', { qos: 1 });
     assert.equal(open.seen.length, 4);
     await open.close();
@@ -116,7 +116,7 @@ describe('MQTT over TCP', function overTcp() {
     });
     await Promise.all(noise);
     await client.publishAsync('boiler/b1/report', '{}', { qos: 1 });
-    assert.equal(open.component.counters.clients, 1);
+    assert.equal(open.component.stats()['clients'], 1);
     await open.close();
   });
 
@@ -176,7 +176,7 @@ describe('MQTT over TCP', function overTcp() {
 
 interface OpenGateway {
   readonly bus: ReturnType<typeof createLocalBus>;
-  readonly component: GatewayServer;
+  readonly component: GatewayPreset;
   readonly gateway: DeviceGateway;
   readonly port: number;
   readonly url: string;
@@ -193,7 +193,7 @@ async function openGateway(options: Partial<MqttOptions> = {}): Promise<OpenGate
   const shared = { clock, random, logger: silentLogger };
   const bus = createLocalBus({ clock, random, name: 'n1' });
   const connections = new TcpConnections({ clock });
-  const component = new GatewayServer(
+  const component = new GatewayPreset(
     { ...shared, connections },
     { listen: { host: '127.0.0.1', port: 0 }, ...options },
   );

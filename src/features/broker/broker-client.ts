@@ -20,7 +20,7 @@ import { dropWillIfForbidden } from './capabilities.ts';
 import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.ts';
 import { type ClientPartDeps, IncomingMessages, type PartOwner } from './incoming-messages.ts';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.ts';
-import type { SessionClient, SessionEntry } from './session-entry.ts';
+import type { SessionClient, ConnectionSession } from './session-entry.ts';
 import { matchesFilter } from '../../io/mqtt/machine/topic-filter.ts';
 import type { DeviceOrigin } from '../devices/api/device.ts';
 import { DeviceView } from './devices/device-view.ts';
@@ -84,7 +84,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #cancelExpiry: CancelTimer | undefined;
   #unlistenRevocations: Unlisten | undefined;
   /** The client's session. Undefined until `open`. */
-  #sessionEntry: SessionEntry | undefined;
+  #sessionEntry: ConnectionSession | undefined;
   /** The dependencies that `#incoming` and `#subscriptionRequests` share. */
   #partDeps: ClientPartDeps | undefined;
   #incoming: IncomingMessages | undefined;
@@ -200,7 +200,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   /** Attaches the session, after CONNACK was sent. */
-  open(entry: SessionEntry): void {
+  open(entry: ConnectionSession): void {
     const { context, principal, loginExpiresAtMs: untilMs } = this.#deps;
     const { session } = entry;
     this.#sessionEntry = entry;
@@ -214,6 +214,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // A client that resumes its session does not subscribe again, so the device view learns of the stored subscriptions
     // here.
     for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
+    if (context.devices?.exclusive !== undefined) this.#device?.attachToGateway();
     this.#expireAt(untilMs);
   }
 
@@ -303,8 +304,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   #handlePacket(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
-    const { terms, mount } = this.#deps;
-    const read = readPacket(bytes, terms.level, false, this.#filtersMax);
+    const { terms, mount, context } = this.#deps;
+    const read = readPacket(bytes, terms.level, context.devices?.exclusive !== undefined, this.#filtersMax);
     const packet = mount === undefined || typeof read === 'string' ? read : mount.mount(read);
     if (typeof packet === 'string') {
       const code = packet === 'malformed' ? codes.malformed : codes.protocolError;

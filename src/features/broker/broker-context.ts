@@ -12,7 +12,7 @@ import type { BrokerCounters } from './broker-counters.ts';
 import type { ClientReports } from './client-reports.ts';
 import type { ResolvedBrokerLimits } from './options.ts';
 import type { OnOpened, OpenSessionRequest } from './broker-sessions.ts';
-import type { SessionClient, SessionEntry } from './session-entry.ts';
+import type { SessionClient, ConnectionSession } from './session-entry.ts';
 import type { Subscription } from './machine/session.ts';
 import type { Principal } from '../../cluster/access/principal.ts';
 import type { Revocation } from '../../cluster/access/revocations.ts';
@@ -54,11 +54,11 @@ export interface BrokerContext {
    * before that.
    */
   readonly openSession: (
-    client: SessionClient,
+    client: SessionClient & ConnectedClient,
     request: OpenSessionRequest,
     onOpened: OnOpened,
   ) => (() => void) | undefined;
-  readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
+  readonly leaveSession: (entry: ConnectionSession, reason: string, keepsWill: boolean) => void;
   /** Whether a shared subscription has members of other verified users, and none of this one. */
   readonly isForeignSubscription: (text: string, user: string) => boolean;
   /** Invalidates cached routing decisions after the read permissions of a client have changed. */
@@ -83,7 +83,7 @@ export interface GroupMember {
   readonly principal: Principal;
   /** The client's subscriptions. Empty once its connection has ended. */
   readonly subscriptions: Pick<SmallMap<string, Pick<Subscription, 'text' | 'filter' | 'group'>>, 'size' | 'values'>;
-  readonly unsubscribe: SessionEntry['unsubscribe'];
+  readonly unsubscribe: ConnectionSession['unsubscribe'];
 }
 
 /** A connected client, as the broker manages it. */

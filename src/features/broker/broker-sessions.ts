@@ -28,7 +28,7 @@ import { messageToBytes } from './machine/slot/stored-message.ts';
 import type { AuthorizerPermissions } from './access/authorizer-permissions.ts';
 import { unslicedFiltersMax } from './bus-routes.ts';
 import type { ConnectionNotice } from './cluster/broker-cluster.ts';
-import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.ts';
+import { type ConnectionSession, type SessionClient, type SessionDeps, SessionEntry } from './session-entry.ts';
 
 /** The session that a client requests in CONNECT. */
 export interface OpenSessionRequest extends Pick<ConnectionRecord, 'user' | 'remote' | 'level' | 'receiveMax'> {
@@ -49,7 +49,7 @@ export interface OpenSessionRequest extends Pick<ConnectionRecord, 'user' | 'rem
  * Receives the session of a client, or the reason code of a refusal. Returns false if the client has disconnected
  * meanwhile.
  */
-export type OnOpened = (opened: SessionEntry | number) => boolean;
+export type OnOpened = (opened: ConnectionSession | number) => boolean;
 
 interface Connection {
   /** The `open` command that was sent to the slot. */
@@ -186,7 +186,7 @@ export class BrokerSessions {
    * Closes the session of a connection that has ended. With `keepsWill`, the slot publishes the will unless the client
    * reconnects in time.
    */
-  leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
+  leave(entry: ConnectionSession, reason: string, keepsWill: boolean): void {
     const openCommand = this.#byId.get(entry.connection)?.openCommand;
     if (openCommand === undefined) return;
     // Flush the client's messages that wait for a batch, so that the will does not overtake them.

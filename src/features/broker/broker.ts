@@ -20,7 +20,7 @@ import type { BrokerDevices } from './devices/device-view.ts';
 import type { BrokerContext, ConnectedClient } from './broker-context.ts';
 import type { BrokerCounters } from './broker-counters.ts';
 import type { ResolvedBrokerLimits } from './options.ts';
-import { ClientHandshake, type ClosedConnections } from './client-handshake.ts';
+import { beginHandshake, type ClosedConnections } from './client-handshake.ts';
 import { ClientReports } from './client-reports.ts';
 import { SysTopics } from './sys/sys-topics.ts';
 import { type BrokerParts, startBrokerParts } from './broker-parts.ts';
@@ -359,17 +359,6 @@ export class Broker implements PacketOwner {
     } else if (this.#clients.delete(client) && client.hasWill) this.#willCount -= 1;
     this.counters.clients = this.#clients.size;
   }
-}
-
-function beginHandshake(
-  context: BrokerContext,
-  packet: Uint8Array,
-  connection: PacketConnection,
-  closed: ClosedConnections,
-): PacketHandlers {
-  const handshake = new ClientHandshake(context, connection, closed);
-  handshake.begin(packet);
-  return handshake;
 }
 
 /** How long `whenReady` waits if the sessions need data nodes. */

@@ -25,7 +25,7 @@ import type { BrokerContext } from './broker-context.ts';
 import { findWillError, judgeWill } from './capabilities.ts';
 import { connackProperties, findConnectError, findTerms } from './client-terms.ts';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.ts';
-import { refuseClient } from './gateway/mqtt-reasons.ts';
+import { refuseClient } from './gateway/refuse-client.ts';
 import {
   findConnectCost,
   type PackedUserProperties,
@@ -33,7 +33,7 @@ import {
   unpackWill,
   withoutUserProperties,
 } from './compact-connect.ts';
-import type { SessionEntry } from './session-entry.ts';
+import type { ConnectionSession } from './session-entry.ts';
 import { findPacketFiltersMax } from './subscription-requests.ts';
 import type { Subjects } from '../../cluster/access/grants.ts';
 import type { Principal } from '../../cluster/access/principal.ts';
@@ -49,6 +49,18 @@ import { TopicMount } from './topic-mount.ts';
  * first, the will would wrongly be published.
  */
 export type ClosedConnections = Map<string, ClientHandshake>;
+
+/** Starts the handshake of a connection with its first packet, and returns the handlers for the further ones. */
+export function beginHandshake(
+  context: BrokerContext,
+  packet: Uint8Array,
+  connection: PacketConnection,
+  closed: ClosedConnections,
+): PacketHandlers {
+  const handshake = new ClientHandshake(context, connection, closed);
+  handshake.begin(packet);
+  return handshake;
+}
 
 /**
  * Handles a connection from CONNECT to CONNACK, and afterwards forwards its events to the `BrokerClient`. The broker
@@ -99,7 +111,7 @@ export class ClientHandshake implements PacketHandlers {
 
   /** Starts the handshake with the first packet. */
   begin(bytes: Uint8Array): void {
-    const packet = readConnect(bytes);
+    const packet = readConnect(bytes, this.#context.devices?.exclusive !== undefined);
     if (packet.kind !== 'connect') {
       this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
       return;
@@ -349,7 +361,7 @@ export class ClientHandshake implements PacketHandlers {
     const hasSession = principal.allows('mqtt-session', clientId);
     const terms = findTerms(connect, hasSession ? limits : { ...limits, sessionExpiryMaxMs: 0 });
     const generatedId = connect.clientId === '' ? this.#clientId : undefined;
-    const offer = { limits, packetBytesMax, assignedClientId: generatedId };
+    const offer = { limits, packetBytesMax, assignedClientId: generatedId, devices: context.devices };
     const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...authProperties } : noProperties;
     const size = writeConnack(level, { sessionPresent: true, code: 0, properties })?.length ?? 0;
     if (size > terms.packetBytesMax) {
@@ -445,7 +457,7 @@ export class ClientHandshake implements PacketHandlers {
    * Removes subscriptions that are no longer allowed. A persistent session may have made them with earlier permissions,
    * or at another listener. Then attaches the client to the packet buffer, if there is one.
    */
-  #checkPermissions(client: BrokerClient, principal: Principal, entry: SessionEntry): void {
+  #checkPermissions(client: BrokerClient, principal: Principal, entry: ConnectionSession): void {
     const { reports } = this.#context;
     const { subscriptions } = entry.session;
     for (const { text, filter, group } of subscriptions.values()) {

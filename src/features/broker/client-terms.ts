@@ -1,7 +1,7 @@
 /**
  * Negotiates the _terms_ of an MQTT connection: the limits and timeouts that result from the client's CONNECT and the
  * server's options. It also builds the CONNACK properties that announce them, and the packets whose contents depend on
- * them. The broker and the MQTT gateway both use it. Section numbers refer to the MQTT specification.
+ * them. Section numbers refer to the MQTT specification.
  */
 import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine/packets.ts';
 import { codes } from '../../io/mqtt/machine/reason-codes.ts';
@@ -35,7 +35,7 @@ export interface ClientTerms {
 }
 
 /** The broker limits that determine the negotiated parameters and the CONNACK. */
-export type TermLimits = Pick<
+type TermLimits = Pick<
   ResolvedBrokerLimits,
   'inFlightMax' | 'topicAliasMax' | 'keepAliveMaxMs' | 'idleMs' | 'sessionExpiryMaxMs' | 'qosMax' | 'retainAvailable'
 >;
@@ -90,7 +90,9 @@ export function expiryToMs(seconds: number): number {
 }
 
 /** Returns the reason code with which a CONNECT is refused before authentication, if any. */
-export function findConnectError({ level, clientId, cleanStart, will }: ConnectPacket): number | undefined {
+export function findConnectError({ level, clientId, cleanStart, will, properties }: ConnectPacket): number | undefined {
+  // A lenient reader lets these pass, but nothing could be sent to such a client.
+  if (properties.receiveMax === 0 || properties.packetBytesMax === 0) return codes.protocolError;
   if (clientId.length > clientIdLengthMax) return codes.clientIdInvalid;
   // In MQTT 3.1.1, a client without an id cannot have a persistent session (3.1.3.1). MQTT 3.1 always requires an id.
   if (clientId === '' && (level === 3 || (level === 4 && !cleanStart))) return codes.clientIdInvalid;
@@ -113,6 +115,8 @@ export function connackProperties(
     readonly limits: TermLimits;
     readonly packetBytesMax: number;
     readonly assignedClientId: string | undefined;
+    /** With `exclusive`, the client is at an MQTT gateway. */
+    readonly devices?: { readonly exclusive?: object } | undefined;
   },
 ): Properties {
   const { limits, packetBytesMax, assignedClientId } = offer;
@@ -120,6 +124,7 @@ export function connackProperties(
   return {
     receiveMax: limits.inFlightMax,
     ...capabilitiesToProperties(limits),
+    ...(offer.devices?.exclusive && { retainAvailable: 0, subscriptionIdsAvailable: 0, sharedAvailable: 0 }),
     // The Maximum Packet Size of MQTT includes the header; the limit of the listener does not.
     packetBytesMax: packetBytesMax + 1 + variableIntegerLength(packetBytesMax),
     ...(limits.topicAliasMax === 0 ? {} : { topicAliasMax: limits.topicAliasMax }),
@@ -151,7 +156,7 @@ export function withReason(
  * return. It misses no referral, because libmosquitto 2.0 discards the properties of a DISCONNECT. Any other client
  * that is moved gets the packet if `properties` names another broker, or has a reason that the client must learn.
  */
-export function isDisconnectOmitted(terms: ClientTerms, code: number, properties: Properties = {}): boolean {
+function isDisconnectOmitted(terms: ClientTerms, code: number, properties: Properties = {}): boolean {
   if (terms.level !== 5) return true;
   if (terms.mayBeLibmosquitto) return reconnectCodes.has(code);
   const isMoved = code === codes.stopping || code === codes.useAnotherServer;

@@ -29,7 +29,7 @@ import { type ClientTerms, withReason } from './client-terms.ts';
 import { findCapabilityError } from './capabilities.ts';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.ts';
 import type { Outcome } from './cluster/outcome.ts';
-import type { SessionEntry } from './session-entry.ts';
+import type { ConnectionSession } from './session-entry.ts';
 import type { DeviceView } from './devices/device-view.ts';
 import type { MessageOutcome, ResendState } from '../devices/api/device.ts';
 import { findReasonString } from '../../io/mqtt/machine/reason-strings.ts';
@@ -39,7 +39,7 @@ import type { Holding } from '../../cluster/access/usage.ts';
 export interface ClientPartDeps {
   readonly context: BrokerContext;
   readonly session: ClientSession;
-  readonly sessionEntry: SessionEntry;
+  readonly sessionEntry: ConnectionSession;
   readonly terms: ClientTerms;
   readonly principal: Principal;
   readonly user: string | undefined;
@@ -261,10 +261,13 @@ export class IncomingMessages implements ResendState {
     packetId: number,
     gatewayOutcome: MessageOutcome | Promise<MessageOutcome>,
   ): Outcome {
-    const { sessionEntry: entry, terms, device } = this.#deps;
+    const { sessionEntry: entry, terms, device, context } = this.#deps;
     if (gatewayOutcome === 'not-authorized') return codes.notAuthorized;
     if (device?.isPrivate(message.topic) === true) {
-      const toCode = (outcome: MessageOutcome): number => joinOutcomes(outcome, codes.noSubscribers, terms);
+      const toCode = (outcome: MessageOutcome): number =>
+        outcome === 'topic-invalid' && context.devices?.exclusive !== undefined
+          ? codes.topicInvalid
+          : joinOutcomes(outcome, codes.noSubscribers, terms);
       return typeof gatewayOutcome === 'string' ? toCode(gatewayOutcome) : gatewayOutcome.then(toCode);
     }
     if (this.#mustSerialize) return this.#publishInOrder(message, packetId, gatewayOutcome);
@@ -413,10 +416,11 @@ export class IncomingMessages implements ResendState {
   #toMessage({ payload, qos, retain, properties }: PublishPacket, topic: string, isCharged = retain): Message {
     const { session, context } = this.#deps;
     const { messageExpiry } = properties;
+    // The packet shares its buffer with the following ones. The protocol of an MQTT gateway may call methods of `Buffer`.
+    const copy = payload.length === 0 ? emptyBytes : payload.slice();
     return new Message({
       topic,
-      // Copy the payload, because the packet shares its buffer with the following ones.
-      payload: payload.length === 0 ? emptyBytes : payload.slice(),
+      payload: context.devices?.exclusive === undefined ? copy : Buffer.from(copy.buffer, copy.byteOffset, copy.length),
       qos,
       retain,
       properties: toMessageProperties(properties),

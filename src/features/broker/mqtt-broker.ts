@@ -13,8 +13,8 @@ import { UndoStack } from '../../base/collections/undo-stack.ts';
 import { placementOf } from '../../state/placement/feature.ts';
 import { toBuiltInNode } from '../../host/host-of.ts';
 
-/** The MQTT broker of one node. */
-export interface MqttBroker {
+/** The MQTT broker of one node. `await using` stops it. */
+export interface MqttBroker extends AsyncDisposable {
   /** `host:port` of the first listener. */
   readonly address: string;
   /** The URL of each listener, after the start. */
@@ -84,6 +84,10 @@ class BrokerOnNode implements MqttBroker {
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   stats(): Readonly<BrokerCounters> {

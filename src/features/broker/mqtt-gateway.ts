@@ -1,7 +1,6 @@
 /**
- * The entry point of the MQTT gateway, a small alternative to the broker for nodes that only connect devices. It turns
- * their messages into events and sends them commands. Unlike the broker, it stores no sessions or retained messages,
- * and does not route messages between clients.
+ * The entry point of the MQTT gateway, a preset of the broker for nodes that only connect devices. It stores no
+ * sessions or retained messages, and does not route messages between clients.
  */
 import { type Address, findAddress } from '../../base/address.ts';
 import { ClusterError } from '../../base/errors.ts';
@@ -39,13 +38,14 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
       proxyProtocol === undefined
         ? parts.deviceConnections
         : await createProxyListener(parts, proxyProtocol, gatewayOptions);
-    // The MQTT parser is loaded only by nodes with MQTT devices.
-    const { GatewayServer } = await import('./gateway/gateway-server.ts');
+    // The broker's code is loaded only by nodes with MQTT devices.
+    const { GatewayPreset } = await import('./gateway/gateway-preset.ts');
     const checkLogin = gatewayOptions.authenticate && openDeviceLogin(node, gatewayOptions.authenticate);
     // Limit the rate of failed logins, so that passwords cannot be guessed.
     const rateLimitedLogin = checkLogin && { authenticate: limitGuesses(guessesOf(node), 'mqtt', checkLogin) };
-    return new GatewayServer(
-      { connections, clock, random: forkNext(random, 'mqtt'), logger, metrics },
+    const { acknowledgeTimeoutMs } = gatewayOptions;
+    return new GatewayPreset(
+      { connections, clock, random: forkNext(random, 'mqtt'), logger, metrics, acknowledgeTimeoutMs },
       { ...gatewayOptions, ...rateLimitedLogin, listen },
     );
   };

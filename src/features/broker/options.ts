@@ -334,8 +334,7 @@ export const mqttGatewayLimits = fields({
   /** Maximum number of queued QoS 1 messages per client. Further ones are refused with `overloaded`. */
   queueMax: count({ defaultValue: 128 }),
   /**
-   * Maximum size of a client's send buffer. Above it, the gateway stops reading from the client and rejects QoS 0
-   * messages to it.
+   * Maximum size of a client's send buffer. Above it, the gateway stops reading from the client and rejects commands to it.
    */
   bufferedBytesMax: size({ defaultValue: '256KiB' }),
   /** Timeout for a client's acknowledgement. When it expires, the client is disconnected. */

@@ -4,7 +4,7 @@ import { nextTurn } from '../../base/time/waiting.ts';
 import { lesserQos } from './machine/router.ts';
 import type { Subscription } from './machine/session.ts';
 import type { BrokerContext } from './broker-context.ts';
-import type { SessionEntry } from './session-entry.ts';
+import type { ConnectionSession } from './session-entry.ts';
 
 /**
  * Filters to process before yielding to the event loop. A read that fails immediately, as on a stopping broker, does
@@ -15,7 +15,7 @@ const filtersPerTurn = 200;
 /** Sends the retained messages for a client's new subscriptions, with backpressure. */
 export class RetainedSender {
   readonly #context: BrokerContext;
-  readonly #entry: SessionEntry;
+  readonly #entry: ConnectionSession;
   readonly #onIdle: () => void;
   /** The subscriptions to serve, by filter string. The first one is in progress. */
   readonly #pendingSubscriptions = new Map<string, Subscription>();
@@ -26,7 +26,7 @@ export class RetainedSender {
   #budgetAfterEnd: number | undefined;
 
   /** `onIdle` is called when all subscriptions have been served. */
-  constructor(context: BrokerContext, entry: SessionEntry, onIdle: () => void) {
+  constructor(context: BrokerContext, entry: ConnectionSession, onIdle: () => void) {
     this.#context = context;
     this.#entry = entry;
     this.#onIdle = onIdle;

@@ -66,6 +66,9 @@ export interface SessionDeps {
   readonly passToOtherMember: (shared: string, message: Message, tried: readonly string[]) => void;
 }
 
+/** What a connected client uses of its session. The sessions of an MQTT gateway have only this. */
+export type ConnectionSession = Omit<SessionEntry, keyof LastTopic | 'restore' | 'recordAgain'>;
+
 /**
  * The session of one connection on this node. `BrokerSessions` creates it when the slot has accepted the connection,
  * and calls `end` when the connection closes.

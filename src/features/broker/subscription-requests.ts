@@ -57,6 +57,13 @@ export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscripti
 /** The reason code of a refused filter, or `foreign` for a shared subscription that belongs to another user. */
 type Refusal = number | 'foreign';
 
+const sharedUnsupported = 0x9e;
+const deviceRefusals = {
+  'not-authorized': codes.notAuthorized,
+  'filter-invalid': codes.filterInvalid,
+  overloaded: codes.quota,
+};
+
 function toSubackCode(refusal: Refusal): number {
   return refusal === 'foreign' ? codes.notAuthorized : refusal;
 }
@@ -147,7 +154,7 @@ export class SubscriptionRequests {
     subackCodes: granted,
     added,
   }: PendingSubscribe): readonly Promise<unknown>[] | 'stop' {
-    const { sessionEntry: entry, context, session, device, client } = this.#deps;
+    const { sessionEntry: entry, context, session, client } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
     const from = granted.length;
@@ -179,9 +186,24 @@ export class SubscriptionRequests {
       if (wait !== undefined) waits.push(wait);
       added.push({ subscription, requested, isNew });
       granted.push(subscription.qos);
-      device?.onSubscribe(subscription.text, subscription.qos);
+      this.#notifyDevice(subscription);
     }
     return waits;
+  }
+
+  #notifyDevice({ text, qos }: Subscription): void {
+    const { context, device } = this.#deps;
+    if (context.devices?.exclusive === undefined) device?.onSubscribe(text, qos);
+  }
+
+  /** At an MQTT gateway, a filter gets only what the device gateway sends. So that decides whether it is granted. */
+  #askDevice(subscription: Subscription): Subscription | Refusal {
+    const { context, device } = this.#deps;
+    if (context.devices?.exclusive === undefined) return subscription;
+    if (subscription.group !== undefined) return sharedUnsupported;
+    const outcome = device?.onSubscribe(subscription.text, subscription.qos) ?? 'not-authorized';
+    // Commands are sent with QoS 1 at most.
+    return outcome === 'granted' ? { ...subscription, qos: lesserQos(subscription.qos, 1) } : deviceRefusals[outcome];
   }
 
   #sendSuback({ packet: { packetId }, mayWait, subackCodes: granted, added }: PendingSubscribe): void {
@@ -296,7 +318,8 @@ export class SubscriptionRequests {
         ? { ...requested, noLocal: true, retainAsPublished: true }
         : requested;
     const granted = lesserQos(qos, context.limits.qosMax);
-    return { text: requested.filter, filter, group, qos: granted, noLocal, retainAsPublished, id, mayRead };
+    const text = requested.filter;
+    return this.#askDevice({ text, filter, group, qos: granted, noLocal, retainAsPublished, id, mayRead });
   }
 
   /** Returns why the session may not add a subscription, if there is a reason. */

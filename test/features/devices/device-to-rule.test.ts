@@ -7,7 +7,7 @@ import { type Logger, silentLogger } from '../../../src/base/logger.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { DeviceGateway } from '../../../src/features/devices/gateway/device-gateway.ts';
 import { JsonProtocol } from '../../../src/features/devices/gateway/json-protocol.ts';
-import { GatewayServer } from '../../../src/features/broker/gateway/gateway-server.ts';
+import { GatewayPreset } from '../../../src/features/broker/gateway/gateway-preset.ts';
 import { SessionTable } from '../../../src/features/devices/session/session-table.ts';
 import { compileRules } from '../../../src/features/rules/rule-compiler.ts';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.ts';
@@ -39,14 +39,14 @@ describe("a device's message", () => {
       clients.push(client);
     }
     await simulator.runAsync(100);
-    assert.deepEqual([component.counters.clients, gateway.counters.devices, reports.size], [2000, 2000, 2000]);
+    assert.deepEqual([component.stats()['clients'], gateway.counters.devices, reports.size], [2000, 2000, 2000]);
     const answers = Promise.all(clients.map((_, number) => bus.request(`/device/room/r${number}/command/ping`, {})));
     const values = (await simulator.settle(answers, 1000)).map(({ value }) => value);
     assert.deepEqual(values, [...clients.keys()]);
     for (const client of clients) client.connection.destroy();
     await simulator.runAsync(100);
     assert.deepEqual(
-      [component.counters.connections, gateway.counters.devices, gateway.counters.commandsPending],
+      [component.stats()['connections'], gateway.counters.devices, gateway.counters.commandsPending],
       [0, 0, 0],
     );
   });
@@ -101,7 +101,7 @@ interface Door {
   readonly network: MemoryNetwork;
   readonly bus: ReturnType<typeof createLocalBus>;
   readonly gateway: DeviceGateway;
-  readonly component: GatewayServer;
+  readonly component: GatewayPreset;
   readonly shared: { readonly clock: Simulator; readonly random: Random; readonly logger: Logger };
 }
 
@@ -112,7 +112,7 @@ async function openDoor(): Promise<Door> {
   const shared = { clock: simulator, random, logger: silentLogger };
   const bus = createLocalBus({ clock: simulator, random, name: 'n1' });
   const { connections } = network.host('127.0.0.1');
-  const component = new GatewayServer(
+  const component = new GatewayPreset(
     { ...shared, connections },
     { listen: { host: '127.0.0.1', port: 1883 }, connectingMax: 4000 },
   );

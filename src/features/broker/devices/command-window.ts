@@ -1,4 +1,6 @@
+import type { CancelTimer } from '../../../base/clock.ts';
 import { ClusterError } from '../../../base/errors.ts';
+import { packetIdMax } from '../machine/session.ts';
 
 interface Command {
   /** Identifies the command for `withdraw`. */
@@ -7,22 +9,17 @@ interface Command {
   readonly write: (packetId: number) => boolean;
   readonly resolve: () => void;
   readonly reject: (error: ClusterError) => void;
+  cancelAckTimer?: CancelTimer | undefined;
 }
 
-/** The limits and error messages of a `CommandWindow`. */
-export interface CommandWindowOptions {
-  /** The lowest packet identifier that the window uses. */
-  readonly firstId: number;
-  /** If true, a command gets the lowest free identifier. Otherwise identifiers are assigned round robin. */
-  readonly reusesIds: boolean;
+/** The limits of a `CommandWindow`. */
+export interface CommandLimits {
   readonly waitingMax: number;
-  /**
-   * The error messages for a full queue, for a withdrawn command, and for sent and unsent commands when the connection
-   * ends.
-   */
-  readonly texts: Readonly<Record<'full' | 'withdrawn' | 'unacknowledged' | 'unsent', string>>;
-  readonly refusalToText: (code: number) => string;
+  /** Starts a timer for the acknowledgement of a command that was just sent. */
+  readonly watchAck?: () => CancelTimer;
 }
+
+const defaultLimits: CommandLimits = { waitingMax: 128 };
 
 /**
  * Flow control for the QoS 1 commands that the device gateway sends to one MQTT client, such as an order to switch a
@@ -33,11 +30,10 @@ export class CommandWindow {
   readonly #sentMax: () => number;
   readonly #sent = new Map<number, Command>();
   readonly #waiting: Command[] = [];
-  readonly #options: CommandWindowOptions;
-  #lastId = idMax;
+  readonly #limits: CommandLimits;
 
-  constructor(options: CommandWindowOptions, sentMax: () => number) {
-    this.#options = options;
+  constructor(sentMax: () => number, limits: CommandLimits = defaultLimits) {
+    this.#limits = limits;
     this.#sentMax = sentMax;
   }
 
@@ -47,8 +43,8 @@ export class CommandWindow {
 
   /** Resolves when the client has acknowledged the command. */
   send(key: object, write: Command['write']): Promise<void> {
-    if (this.#waiting.length >= this.#options.waitingMax) {
-      return Promise.reject(new ClusterError('overloaded', this.#options.texts.full));
+    if (this.#waiting.length >= this.#limits.waitingMax) {
+      return Promise.reject(new ClusterError('overloaded', 'the client does not acknowledge its commands'));
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ key, write, resolve, reject });
@@ -60,45 +56,42 @@ export class CommandWindow {
   withdraw(key: object): boolean {
     const index = this.#waiting.findIndex((command) => command.key === key);
     if (index < 0) return false;
-    this.#waiting.splice(index, 1)[0]?.reject(new ClusterError('unavailable', this.#options.texts.withdrawn));
+    this.#waiting.splice(index, 1)[0]?.reject(new ClusterError('unavailable', 'the command was not sent, because the client had too many in flight'));
     return true;
   }
 
   onPuback(packetId: number, code: number): void {
     const command = this.#sent.get(packetId);
     this.#sent.delete(packetId);
+    command?.cancelAckTimer?.();
     if (code < 0x80) command?.resolve();
-    else command?.reject(new ClusterError('rejected', this.#options.refusalToText(code)));
+    else command?.reject(new ClusterError('rejected', `the client refused the command with 0x${code.toString(16)}`));
     this.proceed();
   }
 
   /** Rejects all commands. Called when the connection has ended. */
   end(): void {
-    for (const { reject } of this.#sent.values()) {
-      reject(new ClusterError('link-lost', this.#options.texts.unacknowledged));
+    for (const { reject, cancelAckTimer } of this.#sent.values()) {
+      cancelAckTimer?.();
+      reject(new ClusterError('link-lost', 'the client left before it acknowledged'));
     }
     for (const { reject } of this.#waiting) {
-      reject(new ClusterError('unavailable', this.#options.texts.unsent));
+      reject(new ClusterError('unavailable', 'the client left before the command was sent'));
     }
   }
 
   /** Sends the commands that the client has capacity for. */
   proceed(): void {
-    while (this.#sent.size < Math.min(this.#sentMax(), idMax - this.#options.firstId + 1)) {
+    while (this.#sent.size < Math.min(this.#sentMax(), idMax - packetIdMax)) {
       const command = this.#waiting.shift();
       if (command === undefined) return;
-      const packetId = this.#nextId();
-      if (command.write(packetId)) this.#sent.set(packetId, command);
-      else command.reject(commandTooLarge());
+      let packetId = packetIdMax + 1;
+      while (this.#sent.has(packetId)) packetId += 1;
+      if (command.write(packetId)) {
+        command.cancelAckTimer = this.#limits.watchAck?.();
+        this.#sent.set(packetId, command);
+      } else command.reject(commandTooLarge());
     }
-  }
-
-  #nextId(): number {
-    const { firstId, reusesIds } = this.#options;
-    if (reusesIds) this.#lastId = idMax;
-    do this.#lastId = this.#lastId === idMax ? firstId : this.#lastId + 1;
-    while (this.#sent.has(this.#lastId));
-    return this.#lastId;
   }
 }
 

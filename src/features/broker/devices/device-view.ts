@@ -13,7 +13,7 @@ import { Delivery } from '../machine/delivery.ts';
 import { Message, type MessageFields } from '../../../io/mqtt/machine/message.ts';
 import type { Qos } from '../../../io/mqtt/machine/packets.ts';
 import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
-import { packetIdMax, type SessionLink } from '../machine/session.ts';
+import type { SessionLink } from '../machine/session.ts';
 import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.ts';
 import type {
   DisconnectReason,
@@ -25,6 +25,7 @@ import type {
   MessageOutcome,
   ResendState,
   RetainedWish,
+  SubscribeOutcome,
   TransportMessage,
 } from '../../devices/api/device.ts';
 import { movingMessage } from '../../devices/api/machine/reconnect-grace.ts';
@@ -39,7 +40,7 @@ import type { LoginPass } from '../../devices/api/login-pass.ts';
 import { findPass } from '../access/admitted.ts';
 import { toPublisher } from '../api/event-message.ts';
 import type { ClientReports } from '../client-reports.ts';
-import { type CommandWindowOptions, commandTooLarge, CommandWindow } from './command-window.ts';
+import { type CommandLimits, commandTooLarge, CommandWindow } from './command-window.ts';
 import type { ReadRetained, RetainedReplay } from './retained-replay.ts';
 import { mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.ts';
 
@@ -67,6 +68,11 @@ export interface BrokerDevices {
   /** The broker's option `publisherHeader`, which adds the client id to the headers of events. */
   readonly publisherHeader?: boolean;
   readonly replay?: RetainedReplay;
+  /**
+   * Set if the listener has only devices, as that of `createMqttGateway`. The gateway then gets each client when it
+   * connects, and decides on all topics and filters. Harmless mistakes in packets are tolerated.
+   */
+  readonly exclusive?: { limitCommands(client: Pick<ViewedClient, 'clientId' | 'close'>): CommandLimits };
   /** Reports a message that neither the gateway nor any subscriber accepted. */
   readonly reportUnreceived: (topic: string) => void;
 }
@@ -251,10 +257,9 @@ export class DeviceView implements DeviceClient {
       return this.#client.publish(delivery, false);
     };
     if (qos > 0 && filters.some((filter) => filter.qos > 0)) {
-      await (this.#window ??= new CommandWindow(commandWindowOptions, () => this.#client.commandsMax)).send(
-        command,
-        write,
-      );
+      const client = this.#client;
+      this.#window ??= new CommandWindow(() => client.commandsMax, this.#devices.exclusive?.limitCommands(client));
+      await this.#window.send(command, write);
     } else if (!write(0)) throw commandTooLarge();
   }
 
@@ -273,7 +278,7 @@ export class DeviceView implements DeviceClient {
   }
 
   resumeDevice(origin: DeviceOrigin): void {
-    if (!this.#hasEnded) void this.#attachToGateway()?.inbox?.resume(origin);
+    if (!this.#hasEnded) void this.attachToGateway()?.inbox?.resume(origin);
   }
 
   #mayReceiveCommand(topic: string): boolean {
@@ -395,7 +400,7 @@ export class DeviceView implements DeviceClient {
     // If the gateway has not accepted this client, nobody has checked that it may publish for the child.
     const outcomeWithoutGateway = live.child === undefined ? 'retry' : 'not-authorized';
     const outcome =
-      this.#attachToGateway()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ??
+      this.attachToGateway()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ??
       outcomeWithoutGateway;
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
     if (this.#filters !== undefined) this.#onDeviceMessage(topic);
@@ -410,20 +415,22 @@ export class DeviceView implements DeviceClient {
     if (code === codes.noSubscribers && !retain) this.#devices.reportUnreceived(topic);
   }
 
-  onSubscribe(text: string, qos: Qos): void {
+  /** Returns the gateway's decision, if the filter is one for the gateway. */
+  onSubscribe(text: string, qos: Qos): SubscribeOutcome | undefined {
     const filter = this.#stripTenantPrefix(text);
-    if (filter.startsWith('$')) {
+    if (filter.startsWith('$') && this.#devices.exclusive === undefined) {
       this.#onSharedSubscribe(filter, qos);
-      return;
+      return undefined;
     }
     // A filter for responses is not a subscription to commands. `send` finds it in the session.
-    if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isResponseFilter(filter)) return;
+    if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isResponseFilter(filter)) return undefined;
     const commands = this.#devices.findCommandFilter(filter);
     const request = { filter: this.#tenantPrefix + (commands ?? filter), group: undefined };
-    if (!this.#principal.allows('mqtt-subscribe', request)) return;
+    if (!this.#principal.allows('mqtt-subscribe', request)) return undefined;
     const mayOnlyWatch = commands !== undefined;
-    if (this.#attachToGateway()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
-    (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
+    const outcome = this.attachToGateway()?.onSubscribe(filter, mayOnlyWatch);
+    if (outcome === 'granted') (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
+    return outcome;
   }
 
   /**
@@ -434,7 +441,7 @@ export class DeviceView implements DeviceClient {
     const request = parseFilter(text);
     if (request?.group === undefined || !this.#principal.allows('mqtt-subscribe', request)) return;
     const filter = this.#stripTenantPrefix(request.filter);
-    if (this.#attachToGateway()?.onSharedSubscribe?.(filter) !== 'granted') return;
+    if (this.attachToGateway()?.onSharedSubscribe?.(filter) !== 'granted') return;
     (this.#filters ??= new SmallMap()).set(text, { filter, isShared: true, qos, mayOnlyWatch: true });
   }
 
@@ -477,7 +484,7 @@ export class DeviceView implements DeviceClient {
   }
 
   /** Returns the gateway's handlers. The gateway learns of a client here, when it first publishes or subscribes. */
-  #attachToGateway(): DeviceClientHandlers | undefined {
+  attachToGateway(): DeviceClientHandlers | undefined {
     if (this.#handlers === undefined) this.#devices.accept(this);
     return this.#handlers;
   }
@@ -509,18 +516,6 @@ export class DeviceView implements DeviceClient {
   }
 }
 
-const commandWindowOptions: CommandWindowOptions = {
-  firstId: packetIdMax + 1,
-  reusesIds: true,
-  waitingMax: 128,
-  texts: {
-    full: 'the client does not acknowledge its commands',
-    withdrawn: 'the command was not sent, because the client had too many in flight',
-    unacknowledged: 'the client left before it acknowledged',
-    unsent: 'the client left before the command was sent',
-  },
-  refusalToText: (code) => `the client refused the command with 0x${code.toString(16)}`,
-};
 const echoesMax = 1000;
 const headersLimitMessage = `an event has at most ${headersMax - 1} of them, in ${headersBytesMax} bytes`;
 const noHeaders = Object.freeze({});

@@ -1,121 +1,155 @@
-/**
- * The MQTT gateway is a small listener only for devices, which stores no sessions and routes nothing between clients.
- * It reuses the broker's code for negotiating a connection and for sending commands. This file has the fixed settings
- * for that code, and the gateway's own rules for CONNECT and CONNACK.
- */
-import { must } from '../../../base/assert.ts';
-import type { ConnectPacket, WillFields } from '../../../io/mqtt/machine/packets.ts';
-import type { ConnectResult } from '../../../io/mqtt/machine/read-connect.ts';
-import { writeConnack } from '../../../io/mqtt/machine/write-packet.ts';
-import type { TransportMessage } from '../../devices/api/device.ts';
-import { type ClientTerms, connackProperties, type TermLimits } from '../client-terms.ts';
-import type { CommandWindowOptions } from '../devices/command-window.ts';
-import { withoutUserProperties } from '../compact-connect.ts';
-import type { ResolvedMqttOptions } from './mqtt-options.ts';
-import { isCleanString, isPublishTopic, propertiesToHeaders } from './mqtt-packets.ts';
-import type { MqttReason } from './mqtt-reasons.ts';
+import type { Address } from '../../../base/address.ts';
+import { after } from '../../../base/clock.ts';
+import { readField } from '../../../base/errors.ts';
+import { LimitedLog } from '../../../base/limited-log.ts';
+import type { Random } from '../../../base/random.ts';
+import { whenOverdue } from '../../../base/time/when-overdue.ts';
+import { Usage } from '../../../cluster/access/usage.ts';
+import { read } from '../../../config/read.ts';
+import { codes } from '../../../io/mqtt/machine/reason-codes.ts';
+import type { Authenticate, DeviceClient, NetworkComponent, ResumableClient } from '../../devices/api/device.ts';
+import type { Login } from '../access/admitted.ts';
+import { ClientGate } from '../access/client-gate.ts';
+import { LoginQueue } from '../admission/login-queue.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { createBrokerCounters } from '../broker-counters.ts';
+import { beginHandshake, type ClosedConnections } from '../client-handshake.ts';
+import { ClientReports } from '../client-reports.ts';
+import type { BrokerDevices } from '../devices/device-view.ts';
+import { admitEnrolling, enrolTopicsOf } from '../logins/enrolling-client.ts';
+import { brokerLimits } from '../options.ts';
+import { UserQuotas } from '../user-quotas.ts';
+import { LocalSessions } from './local-sessions.ts';
+import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.ts';
+import { type MqttDeps, MqttServer } from './mqtt-server.ts';
 
-/** The settings with which a gateway uses parts of the broker. */
-export interface GatewayPreset {
-  readonly limits: TermLimits & Pick<ResolvedMqttOptions, 'packetBytesMax'>;
-  readonly commandWindowOptions: CommandWindowOptions;
+interface PresetDeps extends MqttDeps {
+  /** Generates ids for clients that connect without one. */
+  readonly random: Random;
+  /** The device gateway's timeout for a confirmation. */
+  readonly acknowledgeTimeoutMs?: number;
 }
 
 /**
- * Creates the settings of a gateway, which stores no sessions or messages, and can use all packet identifiers for
- * commands.
+ * The broker as `createMqttGateway` runs it. The listener, the logins and the handling of packets are the broker's, but
+ * its context has no bus and no slots. So messages reach only the device gateway, and the client ids are its own.
  */
-export function createGatewayPreset(options: ResolvedMqttOptions): GatewayPreset {
-  return {
-    limits: { ...options, sessionExpiryMaxMs: 0, topicAliasMax: 0, retainAvailable: false, qosMax: 2 },
-    commandWindowOptions: {
-      firstId: 1,
-      reusesIds: false,
-      waitingMax: options.queueMax,
-      texts: {
-        full: `${options.queueMax} messages already wait for the device`,
-        withdrawn: 'the message was not sent, because the device had too many in flight',
-        unacknowledged: 'the device disconnected before it acknowledged the message',
-        unsent: 'the device disconnected before the message was sent',
+export class GatewayPreset implements NetworkComponent {
+  readonly kind = 'mqtt';
+  readonly #deps: PresetDeps;
+  readonly #options: ResolvedMqttOptions;
+  readonly #server: MqttServer;
+  readonly #sessions: LocalSessions;
+  readonly #counters = createBrokerCounters();
+  #ackTimeouts = 0;
+
+  /** Throws `invalid-options` or `insecure-address`. */
+  constructor(deps: PresetDeps, options: MqttOptions) {
+    this.#deps = deps;
+    this.#options = resolveMqttOptions(options);
+    this.#server = new MqttServer(deps, options);
+    this.#sessions = new LocalSessions(this.#counters, options.authenticate !== undefined);
+  }
+
+  get local(): Address {
+    return this.#server.local;
+  }
+
+  stats(): Readonly<Record<string, number>> {
+    const { refused, postponed, takenOver, violations, messagesIn, messagesOut } = this.#counters;
+    const { messagesRefused, headersDropped } = this.#counters;
+    const ofClients = { clients: this.#sessions.size, refused, postponed, takenOver, violations, ackTimeouts: this.#ackTimeouts };
+    return { ...this.#server.counters, ...ofClients, messagesIn, messagesOut, messagesRefused, headersDropped };
+  }
+
+  start(accept: (client: DeviceClient) => void): Promise<void> {
+    const context = this.#createContext(accept);
+    const closed: ClosedConnections = new Map();
+    return this.#server.servePackets({
+      onConnect: (packet, connection) => beginHandshake(context, packet, connection, closed),
+    });
+  }
+
+  async stop(): Promise<void> {
+    await this.#server.closePort();
+    this.#sessions.stop();
+    await this.#server.stop();
+  }
+
+  /** @internal */
+  findClient(clientId: string): ResumableClient | undefined {
+    return this.#sessions.findClient(clientId);
+  }
+
+  #createContext(accept: BrokerDevices['accept']): BrokerContext {
+    const { clock, logger, random } = this.#deps;
+    const { authenticate, inFlightMax, keepAliveMaxMs, idleMs, filtersMax, ...options } = this.#options;
+    const counters = this.#counters;
+    const log = new LimitedLog(logger, clock);
+    const disabled = { sessionExpiryMaxMs: 0, topicAliasMax: 0, delayed: false };
+    const randomText = (): string => random.below(0x1_0000_0000).toString(36);
+    return {
+      clock,
+      log,
+      counters,
+      limits: { ...read(brokerLimits, disabled), inFlightMax, keepAliveMaxMs, idleMs, subscriptionsMax: filtersMax },
+      packetBytesMax: options.packetBytesMax,
+      reports: new ClientReports({ clock, logger, counters }),
+      gate: new ClientGate({ clock, logger, counters, logins: authenticate ? [toLogin(authenticate)] : [] }),
+      logins: new LoginQueue(clock, options.connectTimeoutMs),
+      // The device gateway applies the option `quotas`. An account of the broker with the same name is not charged.
+      users: new UserQuotas(new Usage({ clock }), { verifiesUsers: false }),
+      devices: this.#createDevices(accept, log),
+      acknowledgementLatency: undefined,
+      traffic: { bytesIn: 0, bytesOut: 0, payloadIn: 0, payloadOut: 0 },
+      unroutedQos0Senders: new Set(),
+      pendingMessages: { count: 0 },
+      generateClientId: () => `auto-${randomText()}${randomText()}`,
+      openSession: (client, request, onOpened) => this.#sessions.open(client, request, onOpened),
+      leaveSession: (entry) => entry.end(),
+      isForeignSubscription: () => false,
+      invalidateRoutingCache: () => undefined,
+      readRetained: async function* readNothing() {},
+      onClient: () => undefined,
+    };
+  }
+
+  #createDevices(accept: BrokerDevices['accept'], log: LimitedLog): BrokerDevices {
+    const { clock, acknowledgeTimeoutMs } = this.#deps;
+    const { queueMax, ackTimeoutMs } = this.#options;
+    return {
+      accept,
+      acknowledgeTimeoutMs,
+      // No client only watches a device, so the gateway gets every filter as it is.
+      hasJson: false,
+      findCommandFilter: () => undefined,
+      isPrivateTopic: () => true,
+      reportUnreceived: () => undefined,
+      exclusive: {
+        limitCommands: (client) => ({
+          waitingMax: queueMax,
+          watchAck: () =>
+            whenOverdue(clock, after(clock.now(), ackTimeoutMs), () => {
+              const reason = 'no acknowledgement within ackTimeout';
+              this.#ackTimeouts += 1;
+              log.warn('an MQTT client was disconnected', { clientId: client.clientId, reason });
+              client.close(codes.keepAlive, reason);
+            }),
+        }),
       },
-      refusalToText: (code) => `the device refused the message with reason code ${code}`,
-    },
+    };
+  }
+}
+
+/** Converts the hook of a gateway to a login of the broker, for which a missing `allows` would allow every device. */
+function toLogin(authenticate: Authenticate): Login {
+  return async (attempt) => {
+    const admission = await authenticate(attempt);
+    if (readField(admission, 'kind') === 'admitted' && typeof readField(admission, 'allows') !== 'function') {
+      throw new TypeError('the authenticate hook must return an admission with the function allows');
+    }
+    if (admission.kind !== 'admitted' || admission.pass?.enrol === undefined) return admission;
+    const name = attempt.user ?? '';
+    return admitEnrolling({ name }, enrolTopicsOf(name), admission.pass);
   };
-}
-
-/**
- * Encodes the CONNACK for an admitted client. It is the broker's CONNACK, and also names the features that a gateway
- * does not support (MQTT 5, 3.2.2.3).
- */
-export function writeSuccessConnack(
-  connect: ConnectPacket,
-  terms: ClientTerms,
-  clientId: string,
-  { limits }: GatewayPreset,
-): Uint8Array {
-  const { packetBytesMax } = limits;
-  const assignedClientId = connect.clientId === '' ? clientId : undefined;
-  const properties = {
-    sessionExpiry: 0,
-    ...connackProperties(connect, terms, { limits, packetBytesMax, assignedClientId }),
-    packetBytesMax: packetBytesMax + packetHeaderBytesMax,
-    topicAliasMax: 0,
-    wildcardsAvailable: 1,
-    subscriptionIdsAvailable: 0,
-    sharedAvailable: 0,
-  };
-  return must(writeConnack(connect.level, { sessionPresent: false, code: 0, properties }), 'a CONNACK');
-}
-
-/** The Maximum Packet Size of MQTT includes the header; our limit does not. */
-const packetHeaderBytesMax = 5;
-
-/** A CONNECT as it is held during the login, without the unused user properties. */
-export interface DeviceConnect extends ConnectPacket {
-  /** The will as a transport message. It replaces `will`. */
-  readonly willMessage: TransportMessage | undefined;
-}
-
-/**
- * Returns the CONNECT, or the reason why a gateway refuses it (MQTT 3.1.1 and 5, section 3.1). A malformed packet gets
- * no response.
- */
-export function validateConnect(packet: ConnectResult): DeviceConnect | MqttReason {
-  if (isUnsupportedVersion(packet)) return 'version-unsupported';
-  if (packet.kind === 'refused') return packet.fault === 'malformed' ? 'malformed' : 'protocol-error';
-  const { level, user, password, will } = packet;
-  if (user !== undefined && !isCleanString(user)) return 'malformed';
-  const reason = findConnectError(packet);
-  if (reason !== undefined) return reason;
-  if (will !== undefined && !isPublishTopic(will.topic)) return level === 5 ? 'topic-invalid' : 'malformed';
-  const stripped = withoutUserProperties({
-    ...packet,
-    will: undefined,
-    password: password && Uint8Array.from(password),
-  });
-  return { ...stripped, willMessage: will && toWillMessage(will) };
-}
-
-/** True for MQTT 3.1, the bridge protocol of mosquitto and unknown versions. Only the broker supports the first two. */
-function isUnsupportedVersion(packet: ConnectResult): boolean {
-  return packet.level === 3 || (packet.kind === 'connect' ? packet.isBridge === true : packet.fault === 'version');
-}
-
-function findConnectError({ level, clientId, cleanStart, properties }: ConnectPacket): MqttReason | undefined {
-  if (properties.authMethod !== undefined) return 'auth-method';
-  // MQTT 3.1.1, 3.1.3.1: a client without an id cannot have a stored session.
-  if (!isClientId(clientId) || (level === 4 && clientId === '' && !cleanStart)) return 'client-id-invalid';
-  return properties.receiveMax === 0 || properties.packetBytesMax === 0 ? 'protocol-error' : undefined;
-}
-
-/** Maximum length of a client id. MQTT requires servers to accept only 23 characters, but real ids are longer. */
-const clientIdLengthMax = 256;
-
-function isClientId(clientId: string): boolean {
-  return clientId.length <= clientIdLengthMax && isCleanString(clientId);
-}
-
-function toWillMessage({ topic, payload, qos, retain, properties }: WillFields): TransportMessage {
-  const { headers } = propertiesToHeaders(properties.userProperties);
-  return { topic, payload: Uint8Array.from(payload), qos, retain, headers };
 }

@@ -1,6 +1,5 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.ts';
 import type { ConnectionHandlers, InnerConnection } from '../../../io/transport/connections.ts';
-import type { MqttVersion } from './mqtt-packets.ts';
 import { type FrameAction, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.ts';
 import { atGridBefore } from '../../../base/time/grid.ts';
 import { whenOverdue } from '../../../base/time/when-overdue.ts';
@@ -117,7 +116,7 @@ export class MqttChannel implements ConnectionHandlers {
   #lastSeenAt: MonotonicMs;
   #cancelSilenceTimer: CancelTimer | undefined;
   /** The client's MQTT version. The owner sets it. */
-  version: MqttVersion = 4;
+  version: 4 | 5 = 4;
 
   /**
    * `preAuthEntry` is passed separately because `deps` lives as long as the channel, whereas the entry should be

@@ -9,7 +9,8 @@ import { ConnectQueue } from './connect-queue.ts';
 import { MqttChannel } from './mqtt-channel.ts';
 import { createMqttCounters, type MqttCounters, reportConnectTimeout } from './mqtt-counters.ts';
 import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.ts';
-import { PacketPort, type PortOwner } from './packet-port.ts';
+import { PacketPort } from './packet-port.ts';
+import type { PacketOwner } from '../../../io/mqtt/packet-owner.ts';
 import type { Metrics } from '../../../io/metrics/api.ts';
 import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/unauthenticated-limit.ts';
 
@@ -24,16 +25,15 @@ export interface MqttDeps {
 
 /**
  * One MQTT listener. It accepts connections, limits their number, time and memory, and passes their packets to its
- * _owner_, which is a broker or a device gateway.
+ * _owner_, the broker.
  *
  * At most `connectingMax` connections are normally in their CONNECT phase, and further ones wait unread in a queue.
  * Each connection that begins gets an `MqttChannel`, which frames its bytes into packets, and a `PacketPort`, through
  * which the owner uses it.
  */
 export class MqttServer {
-  /** A gateway also updates these counters, and writes to `log`. */
   readonly counters: MqttCounters = createMqttCounters();
-  readonly log: LimitedLog;
+  readonly #log: LimitedLog;
   readonly #deps: MqttDeps;
   readonly #options: ResolvedMqttOptions;
   readonly #channels = new Set<MqttChannel>();
@@ -45,7 +45,7 @@ export class MqttServer {
   /** Number of connections in their CONNECT phase. Further ones wait in `#queue`. */
   #connecting = 0;
   #server: ConnectionServer | undefined;
-  #owner: PortOwner | undefined;
+  #owner: PacketOwner | undefined;
   #stopping: Promise<void> | undefined;
   /** Set while `stop` waits for the last channel to close. */
   #onEmpty: (() => void) | undefined;
@@ -54,9 +54,9 @@ export class MqttServer {
   constructor(deps: MqttDeps, options: MqttOptions) {
     this.#deps = deps;
     this.#options = resolveMqttOptions(options);
-    this.log = new LimitedLog(deps.logger, deps.clock);
+    this.#log = new LimitedLog(deps.logger, deps.clock);
     this.#queue = new ConnectQueue(deps.clock, this.#options.connectTimeoutMs, (connection) => {
-      reportConnectTimeout({ counters: this.counters, log: this.log, remote: connection.remote });
+      reportConnectTimeout({ counters: this.counters, log: this.#log, remote: connection.remote });
       this.#discard(connection);
     });
     const { connectingMax, connectBytesMax } = this.#options;
@@ -69,7 +69,7 @@ export class MqttServer {
   }
 
   /** Starts to listen. Rejects with `address-in-use` or `unavailable`. */
-  async servePackets(owner: PortOwner): Promise<void> {
+  async servePackets(owner: PacketOwner): Promise<void> {
     assert(this.#owner === undefined, 'a listener that was not started before');
     this.#owner = owner;
     const { connections, logger } = this.#deps;
@@ -100,7 +100,6 @@ export class MqttServer {
 
   async #stop(): Promise<void> {
     await this.closePort();
-    this.#owner?.onStop?.();
     // Connections that have no CONNACK yet are closed without a reason code.
     for (const channel of this.#channels) channel.end();
     if (this.#channels.size === 0) return;
@@ -123,7 +122,7 @@ export class MqttServer {
       this.counters.overLimit += 1;
       const limits = { clientsMax, connectingMax };
       if (this.#stopping === undefined) {
-        this.log.warn('an MQTT connection was closed, because there are too many', limits);
+        this.#log.warn('an MQTT connection was closed, because there are too many', limits);
       }
       this.#discard(connection);
       return;
@@ -170,7 +169,7 @@ export class MqttServer {
       channel,
       clock: this.#deps.clock,
       counters: this.counters,
-      log: this.log,
+      log: this.#log,
       remote,
       certificate,
       owner,

@@ -1,26 +1,11 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.ts';
 import type { LimitedLog } from '../../../base/limited-log.ts';
 import type { PeerCertificate } from '../../../io/transport/connections.ts';
-import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.ts';
+import type { PacketConnection, PacketHandlers, PacketLimits, PacketOwner } from '../../../io/mqtt/packet-owner.ts';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.ts';
 import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.ts';
 import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.ts';
 import { whenOverdue } from '../../../base/time/when-overdue.ts';
-
-/** Handles the connections of a listener. Every `PacketOwner` satisfies this interface. */
-export interface PortOwner {
-  /**
-   * Handles the CONNECT, and returns the handlers for the further packets. Reading is paused until `proceed`, and
-   * `packet` is valid only during the call. An owner that reads nothing else before its CONNACK may return no handlers,
-   * and pass them to `handOver` instead.
-   */
-  onConnect(packet: Uint8Array, port: PacketPort): PortHandlers | undefined;
-  /** Called just before the listener closes all connections. */
-  onStop?(): void;
-}
-
-/** `PacketHandlers` in which `onLarge` and `onDrain` are optional. */
-export type PortHandlers = Omit<PacketHandlers, 'onLarge' | 'onDrain'> & Pick<ChannelOwner, 'onLarge' | 'onDrain'>;
 
 export interface PacketPortDeps {
   readonly channel: MqttChannel;
@@ -30,7 +15,7 @@ export interface PacketPortDeps {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
   readonly scheme: string;
-  readonly owner: PortOwner;
+  readonly owner: PacketOwner;
   /** Time within which the client must be admitted. */
   readonly timeoutMs: number;
   /** Largest packet of an admitted client. */
@@ -43,7 +28,7 @@ export interface PacketPortDeps {
 }
 
 /**
- * One client's connection as the _owner_ of an MQTT listener sees it. The owner is a broker or a device gateway. The
+ * One client's connection as the _owner_ of an MQTT listener, the broker, sees it. The
  * port sits on an `MqttChannel`, which frames the bytes. It passes the first packet to the owner's `onConnect`, and
  * later ones to the handlers that the owner supplies. It closes the connection unless the owner admits the client
  * within the connect timeout.
@@ -52,7 +37,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
   readonly #deps: PacketPortDeps;
-  #handlers: PortHandlers | undefined;
+  #handlers: PacketHandlers | undefined;
   #cancelTimer: CancelTimer | undefined;
   #isConnecting = true;
   /** True if `admit` has counted the client, so that the close must undo that. */
@@ -89,35 +74,24 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     return this.#deps.channel.wasClosedByPeer;
   }
 
-  admit(limits: PacketLimits): void {
+  admit({ idleTimeoutMs, skipsOversized }: PacketLimits): void {
     if (!this.#isConnecting || this.closed) return;
-    this.handOver(limits);
+    const { channel, packetBytesMax } = this.#deps;
+    // The channel uses the version only to decide whether an oversized packet is an error.
+    channel.version = skipsOversized ? 4 : 5;
+    channel.handOver(this, packetBytesMax);
+    channel.setSilenceTimeout(idleTimeoutMs);
     this.#isCounted = true;
     this.#deps.onClientCountChange(1);
-    this.endHandshake();
-  }
-
-  /**
-   * The first step of `admit`: it cancels the connect timeout, and applies the limits of an admitted client. An owner
-   * that calls it directly counts its clients and calls `endHandshake` itself. With `keepsLarge`, an oversized packet
-   * goes to `onLarge` and does not end the connection, as clients before MQTT 5 need.
-   */
-  handOver({ idleTimeoutMs: silenceMs, skipsOversized: keepsLarge }: PacketLimits, handlers = this.#handlers): void {
-    const { channel, packetBytesMax } = this.#deps;
-    this.#handlers = handlers;
-    this.#cancelTimer?.();
-    this.#cancelTimer = undefined;
-    // The channel uses the version only to decide whether an oversized packet is an error.
-    channel.version = keepsLarge ? 4 : 5;
-    channel.handOver(this, packetBytesMax);
-    channel.setSilenceTimeout(silenceMs);
+    this.#endHandshake();
   }
 
   /** Ends the CONNECT phase, so that the next queued connection can start. Idempotent. */
-  endHandshake(): void {
+  #endHandshake(): void {
     if (!this.#isConnecting) return;
     this.#isConnecting = false;
     this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
     this.#deps.onHandshakeEnded();
   }
 
@@ -153,12 +127,12 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   onFrame(bytes: Uint8Array): FrameAction {
     if (this.#handlers !== undefined) return this.#handlers.onPacket(bytes);
-    this.#handlers = this.#deps.owner.onConnect(bytes, this) ?? this.#handlers;
+    this.#handlers = this.#deps.owner.onConnect(bytes, this);
     return this.#mayProceed ? 'more' : 'wait';
   }
 
   onLarge(start: Uint8Array): FrameAction {
-    return this.#handlers?.onLarge?.(start) ?? 'stop';
+    return this.#handlers?.onLarge(start) ?? 'stop';
   }
 
   /** Called if the bytes are not an MQTT packet, or the packet is too large. */
@@ -182,7 +156,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   onDrain(): void {
-    this.#handlers?.onDrain?.();
+    this.#handlers?.onDrain();
   }
 
   onHangUp(): void {
@@ -195,7 +169,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   onClosed(): void {
     if (this.#isCounted) this.#deps.onClientCountChange(-1);
-    this.endHandshake();
+    this.#endHandshake();
     this.#handlers?.onClosed();
   }
 

@@ -45,9 +45,10 @@ export function toGatewayReadings(
 /** The metrics of the listeners of gateways and of the broker. */
 export const networkMetrics = {
   /**
-   * For MQTT: `accepted`, `refused`, `overLimit`, `postponed`, `takenOver`, `malformed`, `tooLarge`, `connectTimeouts`,
-   * `keepAliveTimeouts`, `ackTimeouts`, `messagesIn`, `messagesOut`, `messagesRefused`, `outgoingDropped`,
-   * `acksUnknown`, `headersDropped`, `retainIgnored`, and at the broker `handshakesFailed`. For other transports:
+   * For MQTT: `accepted`, `overLimit`, `malformed`, `tooLarge`, `connectTimeouts` and `keepAliveTimeouts`; at the broker
+   * also `handshakesFailed`; at an MQTT gateway also `refused`, `postponed`, `takenOver`, `violations`, `ackTimeouts`,
+   * `messagesIn`, `messagesOut`, `messagesRefused` and `headersDropped`.
+   * For other transports:
    * `accepted`, `received`, `sent`, `dropped`, `repeated`, `malformed`, `timedOut`, `notAuthorized`, `overloaded`,
    * `dialsFailed`, `requestsFailed`.
    */

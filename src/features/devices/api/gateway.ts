@@ -43,8 +43,8 @@ const nodeGatewayFields = fields({
 /** Options of a gateway, which connects the devices of one transport to a node. */
 export interface NodeGatewayOptions extends Given<typeof nodeGatewayFields> {}
 
-/** A gateway that serves the devices of one transport on one node. */
-export interface NodeGateway {
+/** A gateway that serves the devices of one transport on one node. `await using` stops it. */
+export interface NodeGateway extends AsyncDisposable {
   /** The `host:port` that devices connect to. Throws `not-started` if the address is only known after the start. */
   readonly address: string;
   /** Starts to listen. Rejects with `address-in-use`. */
@@ -111,6 +111,10 @@ export class GatewayOnNode implements NodeGateway {
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   stats(): GatewayStats {

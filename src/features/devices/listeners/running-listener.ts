@@ -8,8 +8,8 @@ import { type ListenerPlan, planListener } from './listener-plan.ts';
 import { ListenerSockets } from './listener-sockets.ts';
 import { type OpenDeviceListener, openDeviceListener } from './open-device-listener.ts';
 
-/** A running listener, which connects the devices of one address to one node. */
-export interface DeviceListener {
+/** A running listener, which connects the devices of one address to one node. `await using` stops it. */
+export interface DeviceListener extends AsyncDisposable {
   /** The `host:port` that the listener listens on, or connects to. */
   readonly address: string;
   /**
@@ -71,6 +71,10 @@ export class RunningListener implements DeviceListener {
       this.#removeStopHook();
       return this.#current.stop();
     });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   /**

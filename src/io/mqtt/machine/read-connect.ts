@@ -14,7 +14,7 @@ export type ConnectResult =
 
 /**
  * Reads the first packet of a connection (MQTT 3.1, 3.1.1 and 5, section 3.1). `lenient` tolerates harmless mistakes of
- * devices, such as trailing bytes or ill-formed UTF-8. The caller MUST then validate each string that it uses.
+ * devices, such as trailing bytes.
  */
 export function readConnect(bytes: Uint8Array, lenient = false): ConnectResult {
   // 0x10 is the first byte of a CONNECT. While the protocol level is unknown, refusals use level 4 (MQTT 3.1.1).

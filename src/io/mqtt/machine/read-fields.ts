@@ -19,8 +19,7 @@ let lenientReader: ByteReader | undefined;
  * not minimally encoded (1.5.5).
  *
  * @param lenient - Tolerates harmless mistakes of devices: non-minimal lengths, trailing bytes, properties of other
- * packet types, and ill-formed strings. Such strings contain U+FFFD or NUL, so the caller MUST validate each string
- * that it uses.
+ * packet types, and ill-formed strings in properties. Topics, filters and names are always read strictly.
  */
 export function openBody(bytes: Uint8Array, lenient = false): ByteReader {
   let at = 1;
@@ -42,11 +41,18 @@ export function isComplete(reader: ByteReader): boolean {
 }
 
 /**
- * Reads a string with a two-byte length prefix (MQTT 5, 1.5.4). Unless the reader is lenient, ill-formed UTF-8 or a NUL
- * character sets `reader.ok` to false.
+ * Reads a string with a two-byte length prefix (MQTT 5, 1.5.4). Ill-formed UTF-8 or a NUL character sets `reader.ok`
+ * to false.
  */
 export function readString(reader: ByteReader): string {
   return decodeString(reader.bytes(reader.u16()), reader);
+}
+
+/** Reads the string of a property. For a lenient reader, an ill-formed one is `undefined` and no error. */
+export function readPropertyString(reader: ByteReader): string | undefined {
+  if (!isLenient(reader)) return readString(reader);
+  const text = bytesToText(reader.bytes(reader.u16()));
+  return /[\0\ufffd]/.test(text) ? undefined : text;
 }
 
 /**
@@ -84,7 +90,6 @@ function decodeString(bytes: Uint8Array, reader: ByteReader): string {
     }
     if (index === bytes.length) return text;
   }
-  if (isLenient(reader)) return bytesToText(bytes);
   if (bytes.includes(0)) {
     reader.fail();
     return '';

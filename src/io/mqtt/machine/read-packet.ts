@@ -21,8 +21,7 @@ export type PacketError = 'malformed' | 'protocol-error';
  * standard requires of a server on the packet itself. Strings are copied; payloads share memory with `bytes`. More than
  * `filtersMax` filters are a protocol error.
  *
- * `lenient` tolerates harmless mistakes of devices, such as trailing bytes or ill-formed UTF-8. The caller MUST then
- * validate each string that it uses.
+ * `lenient` tolerates harmless mistakes of devices, such as trailing bytes.
  */
 export function readPacket(
   bytes: Uint8Array,
@@ -172,12 +171,11 @@ function toQos(bits: number): Qos {
  */
 export function readPublishStart(
   bytes: Uint8Array,
-  lenient = false,
 ): { readonly topic: string; readonly qos: Qos; readonly packetId: number } | undefined {
   const head = bytes[0] ?? 0;
   if (head >> 4 !== 3 || (head & 6) === 6) return undefined;
   const qos = toQos((head >> 1) & 3);
-  const reader = openBody(bytes, lenient);
+  const reader = openBody(bytes);
   const topic = readString(reader);
   const packetId = qos === 0 ? 0 : reader.u16();
   return isIntact(reader) && (qos === 0 || packetId > 0) ? { topic, qos, packetId } : undefined;

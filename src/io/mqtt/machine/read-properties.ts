@@ -1,6 +1,6 @@
 import type { ByteReader } from '../../../base/bytes.ts';
 import { noProperties, type Properties, type UserProperty } from './packets.ts';
-import { isIntact, isLenient, readBinary, readString, readVariableInteger } from './read-fields.ts';
+import { isIntact, isLenient, readBinary, readPropertyString, readVariableInteger } from './read-fields.ts';
 
 /** The packet type that carries a property list. `will` stands for the will properties inside CONNECT. */
 export type PropertyContext =
@@ -70,7 +70,9 @@ const allIds: ReadonlySet<number> = new Set(Object.values(allowedIds).flatMap((i
 /** Reads one property value into `properties`. Returns false if the value is invalid. */
 function readProperty(reader: ByteReader, id: number, properties: MutableProperties): boolean {
   if (id === userPropertyId) {
-    (properties.userProperties ??= []).push([readString(reader), readString(reader)]);
+    const name = readPropertyString(reader);
+    const value = readPropertyString(reader);
+    if (name !== undefined && value !== undefined) (properties.userProperties ??= []).push([name, value]);
     return true;
   }
   return (
@@ -92,9 +94,9 @@ const serverFlags = new Map<number, 'qosMax' | `${'retain' | 'wildcards' | 'subs
 function readConnackProperty(reader: ByteReader, id: number, properties: MutableProperties): boolean | undefined {
   const flag = serverFlags.get(id);
   if (flag !== undefined) properties[flag] = reader.u8();
-  else if (id === 0x12) properties.assignedClientId = readString(reader);
+  else if (id === 0x12) properties.assignedClientId = readPropertyString(reader) ?? '';
   else if (id === 0x13) properties.serverKeepAlive = reader.u16();
-  else if (id === 0x1a) properties.responseInformation = readString(reader);
+  else if (id === 0x1a) properties.responseInformation = readPropertyString(reader) ?? '';
   else return undefined;
   return true;
 }
@@ -146,25 +148,25 @@ function readFlagOrNumber(reader: ByteReader, id: number, properties: MutablePro
 function readStringOrBytes(reader: ByteReader, id: number, properties: MutableProperties): boolean {
   switch (id) {
     case 0x03:
-      properties.contentType = readString(reader);
+      properties.contentType = readPropertyString(reader) ?? '';
       return true;
     case 0x08:
-      properties.responseTopic = readString(reader);
+      properties.responseTopic = readPropertyString(reader) ?? '';
       return true;
     case 0x09:
       properties.correlationData = readBinary(reader);
       return true;
     case 0x15:
-      properties.authMethod = readString(reader);
+      properties.authMethod = readPropertyString(reader) ?? '';
       return true;
     case 0x16:
       properties.authData = readBinary(reader);
       return true;
     case 0x1c:
-      properties.serverReference = readString(reader);
+      properties.serverReference = readPropertyString(reader) ?? '';
       return true;
     default:
-      properties.reasonString = readString(reader);
+      properties.reasonString = readPropertyString(reader) ?? '';
       return true;
   }
 }

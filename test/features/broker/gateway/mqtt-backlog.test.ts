@@ -26,13 +26,12 @@ async function hangUp() {
   client.connection.end();
   await client.turn(1000);
   assert.deepEqual(fixture.owner.takeLog(), ['c1 in', 'c1 says a']);
-  const { counters } = fixture.server;
-  assert.equal(counters.connections, 1);
+  assert.equal(fixture.server.stats()['connections'], 1);
   const findResult = () => [
     fixture.owner.log,
-    counters.messagesRefused,
+    fixture.server.stats()['messagesRefused'],
     fixture.warnings.length > 0,
-    counters.connections,
+    fixture.server.stats()['connections'],
   ];
   return { fixture, outcome, findResult };
 }

@@ -2,7 +2,7 @@ import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser
 import { MemoryNetwork } from '../../../../src/io/transport/memory-network.ts';
 import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
 import type { MqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.ts';
-import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.ts';
+import { GatewayPreset } from '../../../../src/features/broker/gateway/gateway-preset.ts';
 import type { Connection } from '../../../../src/io/transport/connections.ts';
 import type {
   DisconnectReason,
@@ -17,14 +17,14 @@ import { Simulator } from '../../../../src/testing/simulator.ts';
 export class MqttFixture {
   readonly simulator: Simulator;
   readonly network: MemoryNetwork;
-  readonly server: GatewayServer;
+  readonly server: GatewayPreset;
   readonly warnings: LogFields[] = [];
   readonly owner: RecordingOwner = new RecordingOwner();
 
   constructor(options: Partial<MqttOptions> = {}, seed = 1) {
     this.simulator = new Simulator({ seed });
     this.network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
-    this.server = new GatewayServer(
+    this.server = new GatewayPreset(
       {
         connections: this.network.host('127.0.0.1').connections,
         clock: this.simulator,

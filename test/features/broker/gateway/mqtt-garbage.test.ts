@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate, type Packet } from 'mqtt-packet';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { isPublishTopic } from '../../../../src/features/broker/gateway/mqtt-packets.ts';
+import { findTopicError } from '../../../../src/io/mqtt/machine/topic-filter.ts';
 import { connectPacket, MqttFixture } from './mqtt-fixture.ts';
 import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.ts';
 import { readPacket } from '../../../../src/io/mqtt/machine/read-packet.ts';
@@ -72,9 +72,9 @@ describe('garbage at an MQTT listener', () => {
     witness.take();
     assert.deepEqual(await witness.say({ cmd: 'pingreq' }), ['pingresp']);
     assert.ok(closed > 50, `only ${closed} were closed`);
-    assert.equal(fixture.server.counters.connections, 1);
-    assert.equal(fixture.server.counters.clients, 1);
-    const strange = fixture.owner.messages.filter(({ topic }) => !isPublishTopic(topic));
+    assert.equal(fixture.server.stats()['connections'], 1);
+    assert.equal(fixture.server.stats()['clients'], 1);
+    const strange = fixture.owner.messages.filter(({ topic }) => findTopicError(topic) !== undefined || topic.includes('\0'));
     assert.deepEqual(strange, []);
   });
 
@@ -91,7 +91,7 @@ describe('garbage at an MQTT listener', () => {
     // One first byte in 256 is that of a CONNECT; the time for one bounds those.
     assert.ok(open < 6, `${open} of 300 stay open`);
     await fixture.simulator.runAsync(11_000);
-    assert.equal(fixture.server.counters.connections, 0);
+    assert.equal(fixture.server.stats()['connections'], 0);
   });
 });
 

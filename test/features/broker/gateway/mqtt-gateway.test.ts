@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { connectAsync, type IConnackPacket } from 'mqtt';
-import { createMqttGateway, createNode } from '../../../../src/index.ts';
+import { createMqttBroker, createMqttGateway, createNode } from '../../../../src/index.ts';
 
 describe('the MQTT server for devices only', () => {
   it('has no TLS, no WebSocket and no list of logins', async () => {
@@ -35,6 +35,32 @@ describe('the MQTT server for devices only', () => {
       assert.deepEqual([topics, connack.sessionPresent], [[], false]);
     } finally {
       await Promise.all([reader.endAsync(true), writer.endAsync(true)]);
+      await node.stop();
+    }
+  });
+
+  it('shares neither messages nor client ids with a broker on the same node', async () => {
+    const node = createNode({ port: 0, seeds: [], logger: false });
+    await node.start();
+    await using broker = createMqttBroker(node, { listen: '127.0.0.1:0' });
+    await using gateway = createMqttGateway(node, { listen: '127.0.0.1:0' });
+    await Promise.all([broker.start(), gateway.start()]);
+    const options = { clientId: 'same', reconnectPeriod: 0 };
+    const atBroker = await connectAsync(`mqtt://${broker.address}`, options);
+    const atGateway = await connectAsync(`mqtt://${gateway.address}`, options);
+    try {
+      const topics: string[] = [];
+      for (const client of [atBroker, atGateway]) client.on('message', (topic) => topics.push(topic));
+      node.bus.subscribe('/mqtt/p/a/report', ({ topic }) => void topics.push(topic));
+      await atGateway.subscribeAsync('p/a/command/+', { qos: 1 });
+      await atBroker.publishAsync('p/a/command/open', '{}', { qos: 1 });
+      await atBroker.subscribeAsync('p/+/report', { qos: 1 });
+      await atGateway.publishAsync('p/a/report', '{}', { qos: 1, retain: true });
+      await atBroker.publishAsync('other', '', { qos: 1 });
+      assert.deepEqual([topics, broker.stats().retained, broker.stats().clients], [[], 0, 1]);
+      assert.deepEqual([gateway.stats().network['clients'], gateway.stats().counters.published], [1, 1]);
+    } finally {
+      await Promise.all([atBroker.endAsync(true), atGateway.endAsync(true)]);
       await node.stop();
     }
   });

@@ -3,7 +3,7 @@ import type { Packet } from 'mqtt-packet';
 import { ClusterError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { textToBytes } from '../../../../src/base/text.ts';
-import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.ts';
+import { GatewayPreset } from '../../../../src/features/broker/gateway/gateway-preset.ts';
 import type {
   Admission,
   ConnectAttempt,
@@ -16,17 +16,6 @@ import { connectPacket, deferred, MqttFixture, type RawClient } from './mqtt-fix
 
 describe('an MQTT listener', () => {
   describe('during admission', () => {
-    it('closes the connection without a CONNACK if its admission throws', async () => {
-      const fixture = await new MqttFixture().start();
-      await fixture.connect({ clientId: 'c1' });
-      const [earlier = assert.fail()] = fixture.owner.clients;
-      earlier.close = (): never => {
-        throw new Error('the takeover has failed');
-      };
-      const client = await fixture.connect({ clientId: 'c1' });
-      assert.deepEqual([client.take(), client.closed], [[], true]);
-    });
-
     for (const protocolVersion of [4, 5] as const) {
       it(`accepts a client of protocol level ${protocolVersion}`, async () => {
         const fixture = await new MqttFixture().start();
@@ -46,12 +35,9 @@ describe('an MQTT listener', () => {
       assert.match(assignedClientIdentifier ?? '', /^auto-/);
       assert.equal(fixture.owner.clients[0]?.clientId, assignedClientIdentifier);
       assert.deepEqual(properties, {
-        sessionExpiryInterval: 0,
         receiveMaximum: 7,
         retainAvailable: false,
-        maximumPacketSize: 1005,
-        topicAliasMaximum: 0,
-        wildcardSubscriptionAvailable: true,
+        maximumPacketSize: 1003,
         subscriptionIdentifiersAvailable: false,
         sharedSubscriptionAvailable: false,
         serverKeepAlive: 1200,
@@ -69,12 +55,12 @@ describe('an MQTT listener', () => {
       assert.deepEqual([other.take(), other.closed], [['connack 0x2'], true]);
     });
 
-    it('refuses unsupported protocol versions in a format that their clients can read', async () => {
+    it('accepts MQTT 3.1, and refuses unknown protocol versions in a format that their clients can read', async () => {
       const fixture = await new MqttFixture().start();
       const old = await fixture.dial(4);
       old.bytes(Uint8Array.of(0x10, 16, 0, 6, 0x4d, 0x51, 0x49, 0x73, 0x64, 0x70, 3, 2, 0, 60, 0, 2, 0x63, 0x31));
       await old.turn();
-      assert.deepEqual([old.take(), old.closed], [['connack 0x1'], true]);
+      assert.deepEqual([old.take(), old.closed], [['connack 0x0'], false]);
       const next = await fixture.dial(5);
       next.bytes(Uint8Array.of(0x10, 13, 0, 4, 0x4d, 0x51, 0x54, 0x54, 6, 2, 0, 60, 0, 0, 0));
       await next.turn();
@@ -85,8 +71,8 @@ describe('an MQTT listener', () => {
       const fixture = await new MqttFixture().start();
       const will = { topic: 'a/b', payload: 'x' };
       const wishes: [string, Partial<Parameters<typeof connectPacket>[0]>][] = [
-        ['connack 0x85', { clientId: `x${'y'.repeat(300)}` }],
-        ['connack 0x85', { clientId: 'tab\there' }],
+        ['connack 0x85', { clientId: `x${'y'.repeat(1024)}` }],
+        ['connack 0x81', { clientId: 'nul\0here' }],
         ['connack 0x8c', { properties: { authenticationMethod: 'SCRAM' } }],
         ['connack 0x90', { will: { ...will, topic: 'a/#' } }],
         ['connack 0x82', { properties: { receiveMaximum: 0 } }],
@@ -95,7 +81,7 @@ describe('an MQTT listener', () => {
         const client = await fixture.connect({ clientId: 'c1', protocolVersion: 5, ...wish });
         assert.deepEqual([client.take(), client.closed], [[expected], true], JSON.stringify(wish));
       }
-      assert.equal(fixture.server.counters.clients, 0);
+      assert.equal(fixture.server.stats()['clients'], 0);
     });
 
     it('closes a connection that does not begin with a CONNECT, or not in time', async () => {
@@ -109,7 +95,7 @@ describe('an MQTT listener', () => {
       assert.equal(mute.closed, false);
       await mute.turn(200);
       assert.equal(mute.closed, true);
-      assert.equal(fixture.server.counters.connectTimeouts, 1);
+      assert.equal(fixture.server.stats()['connectTimeouts'], 1);
       assert.match(JSON.stringify(fixture.warnings.at(-1)), /"remote":"[\d.]+:\d+".*connectTimeout/);
     });
 
@@ -119,7 +105,7 @@ describe('an MQTT listener', () => {
       client.send(connectPacket({ clientId: 'c1', password: Buffer.alloc(2000), username: 'u', protocolVersion: 5 }));
       await client.turn();
       assert.deepEqual([client.take(), client.closed], [[], true]);
-      assert.equal(fixture.server.counters.tooLarge, 1);
+      assert.equal(fixture.server.stats()['tooLarge'], 1);
     });
 
     it('closes the oldest silent connections beyond its limit', async () => {
@@ -136,7 +122,7 @@ describe('an MQTT listener', () => {
           mute.map(({ closed }) => closed),
           mute.map((_, index) => index < 7 - taken),
         );
-        assert.equal(fixture.server.counters.overLimit, 7 - taken);
+        assert.equal(fixture.server.stats()['overLimit'], 7 - taken);
       }
     });
 
@@ -146,7 +132,7 @@ describe('an MQTT listener', () => {
         (await fixture.dial(5, '10.6.6.6')).connection.write(Uint8Array.of(0x10));
       }
       assert.deepEqual((await fixture.connect({ clientId: 'a' })).take(), ['connack 0x0']);
-      assert.equal(fixture.server.counters.overLimit, 1);
+      assert.equal(fixture.server.stats()['overLimit'], 1);
     });
 
     it('closes connections when their unfinished CONNECTs take too much memory together', async () => {
@@ -168,7 +154,7 @@ describe('an MQTT listener', () => {
       const fixture = await new MqttFixture({ connectingMax: 2 }).start();
       const mute = [await fixture.dial(), await fixture.dial()];
       const waiting = [await fixture.connect({ clientId: 'a' }), await fixture.connect({ clientId: 'b' })];
-      assert.deepEqual([fixture.owner.takeLog(), fixture.server.counters.accepted], [[], 2]);
+      assert.deepEqual([fixture.owner.takeLog(), fixture.server.stats()['accepted']], [[], 2]);
       // One slot is free. Each admitted client frees it for the next.
       mute[0]?.connection.destroy();
       await waiting[0]?.turn();
@@ -189,7 +175,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual(closed(), [false, false, false]);
       await first.turn(200);
       assert.deepEqual(closed(), [true, false, true], 'the second has the place of the first, and its time');
-      assert.equal(fixture.server.counters.connectTimeouts, 2);
+      assert.equal(fixture.server.stats()['connectTimeouts'], 2);
       assert.equal(fixture.warnings.filter(({ reason }) => String(reason).includes('connectTimeout')).length, 2);
     });
 
@@ -222,7 +208,7 @@ describe('an MQTT listener', () => {
       const [first, second] = [await fixture.dial(), await fixture.dial()];
       await fixture.simulator.settle(fixture.server.stop(), 2000);
       await first.turn(500);
-      assert.deepEqual([first.closed, second.closed, fixture.server.counters.accepted], [true, true, 1]);
+      assert.deepEqual([first.closed, second.closed, fixture.server.stats()['accepted']], [true, true, 1]);
     });
 
     it('replaces the old client with a new one that has the same id', async () => {
@@ -233,7 +219,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual([first.take(), first.closed], [['disconnect 0x8e'], true]);
       assert.deepEqual(second.take(), ['connack 0x0']);
       assert.deepEqual(fixture.owner.takeLog(), ['c1 in', 'c1 says will', 'c1 taken-over', 'c1 in']);
-      assert.equal(fixture.server.counters.clients, 1);
+      assert.equal(fixture.server.stats()['clients'], 1);
       assert.deepEqual(await second.say({ cmd: 'pingreq' }), ['pingresp']);
     });
 
@@ -247,7 +233,7 @@ describe('an MQTT listener', () => {
       const fixture = await new MqttFixture().start();
       await (await fixture.connect({ clientId: 'c1' })).say({ cmd: 'disconnect' });
       await fixture.connect({ clientId: 'c1' });
-      assert.deepEqual([fixture.server.counters.takenOver, fixture.server.counters.clients], [0, 1]);
+      assert.deepEqual([fixture.server.stats()['takenOver'], fixture.server.stats()['clients']], [0, 1]);
     });
   });
 
@@ -294,7 +280,7 @@ describe('an MQTT listener', () => {
           const fixture = await new MqttFixture({ authenticate }).start();
           const client = await fixture.connect({ clientId: 'c1', protocolVersion: version });
           assert.deepEqual([client.take(), client.closed], [expected === undefined ? [] : [expected], true]);
-          assert.equal(fixture.server.counters.postponed, expected === undefined ? 1 : 0);
+          assert.equal(fixture.server.stats()['postponed'], expected === undefined ? 1 : 0);
         }
       }
     });
@@ -343,7 +329,7 @@ describe('an MQTT listener', () => {
       await first.turn();
       late.resolve(admit);
       await first.turn();
-      assert.deepEqual([first.closed, fixture.owner.takeLog(), fixture.server.counters.clients], [false, ['c1 in'], 1]);
+      assert.deepEqual([first.closed, fixture.owner.takeLog(), fixture.server.stats()['clients']], [false, ['c1 in'], 1]);
     });
 
     it('lets no other user take a client id', async () => {
@@ -366,7 +352,7 @@ describe('an MQTT listener', () => {
     });
 
     it('requires the hook for an address that others can reach', () => {
-      const make = (listen: string, more: object): GatewayServer => {
+      const make = (listen: string, more: object): GatewayPreset => {
         const { simulator, network } = new MqttFixture();
         const { connections } = network.host('x');
         const deps = {
@@ -375,7 +361,7 @@ describe('an MQTT listener', () => {
           random: simulator.random,
           logger: silentLogger,
         };
-        return new GatewayServer(deps, { listen: { host: listen, port: 1883 }, ...more });
+        return new GatewayPreset(deps, { listen: { host: listen, port: 1883 }, ...more });
       };
       assert.throws(
         () => make('0.0.0.0', {}),
@@ -417,7 +403,6 @@ describe('an MQTT listener', () => {
         ]),
       );
       assert.deepEqual([message.topic, message.qos], ['boiler/b1/report', 1]);
-      assert.equal(fixture.server.counters.headersDropped, 1);
     });
 
     it('are acknowledged with the outcome from their owner, in MQTT 5', async () => {
@@ -466,25 +451,28 @@ describe('an MQTT listener', () => {
       assert.deepEqual(client.take(), ['puback 5 0x0']);
     });
 
-    it('beyond the Receive Maximum disconnect an MQTT 5 client and throttle a 3.1.1 client', async () => {
+    it('beyond the Receive Maximum throttle the client', async () => {
       for (const protocolVersion of [5, 4] as const) {
         const fixture = await new MqttFixture({ inFlightMax: 2 }).start();
         const waiting: ((outcome: MessageOutcome) => void)[] = [];
         fixture.owner.outcome = () => new Promise((resolve) => waiting.push(resolve));
         const client = await fixture.connect({ clientId: 'c1', protocolVersion });
         client.take();
-        for (const messageId of [1, 2, 3]) client.send(publish({ messageId }));
+        for (const messageId of [1, 2, 3, 4, 5]) client.send(publish({ messageId }));
         await client.turn();
-        assert.equal(fixture.owner.messages.length, 2);
-        if (protocolVersion === 5) {
-          assert.deepEqual([client.take(), client.closed], [['disconnect 0x93'], true]);
-          continue;
-        }
+        assert.equal(fixture.owner.messages.length, 3);
         waiting.shift()?.('taken');
         await client.turn();
-        assert.deepEqual(client.take(), ['puback 1 0x0']);
-        assert.equal(fixture.owner.messages.length, 3);
+        assert.deepEqual([client.take(), fixture.owner.messages.length], [['puback 1 0x0'], 4]);
       }
+    });
+
+    it('on an unknown topic are refused, also if that is known only later', async () => {
+      const fixture = await new MqttFixture().start();
+      fixture.owner.outcome = async () => 'topic-invalid';
+      const client = await fixture.connect({ clientId: 'c1' });
+      client.take();
+      assert.deepEqual(await client.say(publish({})), ['puback 5 0x90']);
     });
 
     it('that violate the protocol disconnect the client with the matching code', async () => {
@@ -492,9 +480,9 @@ describe('an MQTT listener', () => {
       const wrong: [string, Packet][] = [
         ['0x94', publish({ properties: { topicAlias: 1 } })],
         ['0x90', publish({ topic: 'a/+/c' })],
-        ['0x90', publish({ topic: '' })],
+        ['0x82', publish({ topic: '' })],
+        ['0x81', publish({ topic: 'a\0b' })],
         ['0x82', publish({ messageId: 0 })],
-        ['0x82', { cmd: 'pubrec', messageId: 3 }],
         ['0x82', connectPacket({ protocolVersion: 5 })],
         ['0x82', { cmd: 'pingresp' }],
       ];
@@ -551,7 +539,7 @@ describe('an MQTT listener', () => {
       assert.deepEqual(await client.say(publish({ qos: 2, messageId: 6 })), ['disconnect 0x93']);
     });
 
-    it('with the retain flag are treated as plain messages, and counted', async () => {
+    it('with the retain flag are treated as plain messages', async () => {
       for (const protocolVersion of [4, 5] as const) {
         const fixture = await new MqttFixture().start();
         const will = { topic: 'b/1/event/gone', payload: 'w', qos: 2, retain: true } as const;
@@ -567,7 +555,6 @@ describe('an MQTT listener', () => {
             [2, undefined],
           ],
         );
-        assert.equal(fixture.server.counters.retainIgnored, 2);
       }
     });
 
@@ -580,10 +567,9 @@ describe('an MQTT listener', () => {
       assert.deepEqual(await client.say(publish({ ...large, messageId: 2, qos: 2 })), ['pubrec 2 0x0']);
       assert.deepEqual(await client.say({ cmd: 'pubrel', messageId: 2 }), ['pubcomp 2 0x0']);
       assert.deepEqual(await client.say(publish({ ...large, qos: 0 })), []);
-      assert.deepEqual(await client.say(publish({ topic: 'a\tb', messageId: 3 })), ['puback 3 0x0']);
       assert.deepEqual(await client.say(publish({ topic: 'a/'.repeat(40), messageId: 4 })), ['puback 4 0x0']);
       assert.deepEqual([client.closed, fixture.owner.messages.length], [false, 0]);
-      assert.equal(fixture.server.counters.messagesRefused, 5);
+      assert.equal(fixture.server.stats()['messagesRefused'], 4);
       assert.deepEqual(await client.say(publish({ messageId: 5 })), ['puback 5 0x0']);
       assert.equal(fixture.owner.messages.length, 1);
       // Another packet of that size has no answer.
@@ -604,6 +590,7 @@ describe('an MQTT listener', () => {
   });
 
   describe('messages to a device', () => {
+    const firstId = 0xff00;
     const command = (more: Partial<TransportMessage> = {}): TransportMessage => ({
       topic: 'b/1/command/fan',
       payload: textToBytes('go'),
@@ -641,19 +628,19 @@ describe('an MQTT listener', () => {
       const first = device.send(command()).then(() => (acknowledged += 1));
       await client.turn();
       const [packet] = client.packets;
-      assert.ok(packet?.cmd === 'publish' && packet.messageId === 1);
+      assert.ok(packet?.cmd === 'publish' && packet.messageId === firstId);
       assert.deepEqual({ ...packet.properties?.userProperties }, { trace: 't1' });
       assert.equal(acknowledged, 0);
-      client.send({ cmd: 'puback', messageId: 1, reasonCode: 0 });
+      client.send({ cmd: 'puback', messageId: firstId, reasonCode: 0 });
       await fixture.simulator.settle(first, 100);
       const second = device.send(command());
       second.catch(() => undefined);
       await client.turn();
-      client.send({ cmd: 'puback', messageId: 2, reasonCode: 0x97 });
+      client.send({ cmd: 'puback', messageId: firstId, reasonCode: 0x97 });
       await client.turn();
       await assert.rejects(second, { code: 'rejected' });
       await client.say({ cmd: 'puback', messageId: 77, reasonCode: 0 });
-      assert.equal(fixture.server.counters.acksUnknown, 1);
+      assert.equal(client.closed, false);
     });
 
     it('respect the in-flight window of both sides, wait in a bounded queue, and are refused beyond it', async () => {
@@ -666,7 +653,7 @@ describe('an MQTT listener', () => {
       const outcomes = Promise.allSettled(sent);
       await client.turn();
       assert.equal(client.packets.length, 2);
-      client.send({ cmd: 'puback', messageId: 1, reasonCode: 0 });
+      client.send({ cmd: 'puback', messageId: firstId, reasonCode: 0 });
       await client.turn();
       assert.equal(client.packets.length, 3);
       client.connection.destroy();
@@ -687,7 +674,7 @@ describe('an MQTT listener', () => {
       const [first, second] = [command(), command()];
       const outcomes = Promise.all([device.send(first), assert.rejects(device.send(second), { code: 'unavailable' })]);
       assert.deepEqual([device.withdraw?.(first), device.withdraw?.(second)], [false, true]);
-      client.send({ cmd: 'puback', messageId: 1, reasonCode: 0 });
+      client.send({ cmd: 'puback', messageId: firstId, reasonCode: 0 });
       await client.turn();
       await outcomes;
       assert.equal(client.packets.length, 1);
@@ -705,7 +692,7 @@ describe('an MQTT listener', () => {
       await client.turn(500);
       assert.equal(client.closed, true);
       await assert.rejects(sent ?? Promise.resolve(), { code: 'link-lost' });
-      assert.equal(fixture.server.counters.ackTimeouts, 1);
+      assert.equal(fixture.server.stats()['ackTimeouts'], 1);
     });
 
     it('are refused when they exceed the packet size of the device, or it does not read', async () => {
@@ -738,7 +725,7 @@ describe('an MQTT listener', () => {
       const [device] = fixture.owner.clients;
       assert.ok(device !== undefined);
       await Promise.all([1, 2, 3].map(() => device.send(command({ payload: new Uint8Array(9000) }))));
-      assert.equal(fixture.server.counters.outgoingDropped, 0);
+      assert.equal(fixture.server.stats()['messagesOut'], 3);
     });
   });
 
@@ -767,19 +754,13 @@ describe('an MQTT listener', () => {
       }
     });
 
-    it('disconnect the client when it sends none, too many, or a subscription identifier', async () => {
-      const fixture = await new MqttFixture({ filtersMax: 2 }).start();
-      const one = { topic: 'a', qos: 0 } as const;
-      const wrong: [string, Packet][] = [
-        ['0x97', { cmd: 'subscribe', messageId: 1, subscriptions: [one, one, one] }],
-        ['0xa1', { cmd: 'subscribe', messageId: 1, subscriptions: [one], properties: { subscriptionIdentifier: 1 } }],
-        ['0x82', { cmd: 'subscribe', messageId: 0, subscriptions: [one] }],
-      ];
-      for (const [code, packet] of wrong) {
-        const client = await fixture.connect({ clientId: 'c1' });
-        client.take();
-        assert.deepEqual([await client.say(packet), client.closed], [[`disconnect ${code}`], true]);
-      }
+    it('may begin with a dollar sign', async () => {
+      const fixture = await new MqttFixture().start();
+      const client = await fixture.connect({ clientId: 'c1' });
+      await client.say({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '$things/a/+', qos: 0 }] });
+      await fixture.owner.clients[0]?.send({ topic: '$things/a/go', payload: textToBytes('1'), qos: 0, headers: {} });
+      await client.turn();
+      assert.deepEqual(client.take(), ['publish $things/a/go q0 1']);
     });
   });
 
@@ -818,7 +799,7 @@ describe('an MQTT listener', () => {
         await client.turn(500);
         assert.equal(client.closed, true);
         assert.deepEqual(fixture.owner.takeLog().slice(1), ['c1 says b/1/event/gone', 'c1 silent']);
-        assert.equal(fixture.server.counters.keepAliveTimeouts, 1);
+        assert.equal(fixture.server.stats()['keepAliveTimeouts'], 1);
       }
     });
 
@@ -852,7 +833,7 @@ describe('an MQTT listener', () => {
 for (const protocolVersion of [4, 5] as const) {
   checkNetworkComponent({ describe, it }, `MQTT at protocol level ${protocolVersion}`, async () => {
     const fixture = new MqttFixture();
-    const rival = new GatewayServer(
+    const rival = new GatewayPreset(
       {
         connections: fixture.network.host('127.0.0.1').connections,
         clock: fixture.simulator,

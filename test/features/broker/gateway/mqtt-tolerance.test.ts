@@ -44,9 +44,9 @@ describe('an MQTT gateway with non-conforming devices', () => {
     assert.deepEqual(answers, ['pingresp', 'pingresp']);
   });
 
-  it('refuses only the filter that is not UTF-8', async () => {
-    const { answers } = await answersTo(4, [0x82, 10, 0, 1, 0, 1, 0xe4, 0, ...topic, 1]);
-    assert.deepEqual(answers, ['suback 128,1', 'pingresp']);
+  it('disconnects a client whose filter is not UTF-8', async () => {
+    const { answers, fixture } = await answersTo(4, [0x82, 10, 0, 1, 0, 1, 0xe4, 0, ...topic, 1]);
+    assert.deepEqual([answers, fixture.owner.takeLog()], [[], ['c in', 'c protocol']]);
   });
 
   it('admits a client with bytes after its CONNECT', async () => {
