@@ -416,11 +416,11 @@ export class IncomingMessages implements ResendState {
   #toMessage({ payload, qos, retain, properties }: PublishPacket, topic: string, isCharged = retain): Message {
     const { session, context } = this.#deps;
     const { messageExpiry } = properties;
-    // The packet shares its buffer with the following ones. The protocol of an MQTT gateway may call methods of `Buffer`.
+    // Copy the payload, because the packet shares its buffer with the following ones.
     const copy = payload.length === 0 ? emptyBytes : payload.slice();
     return new Message({
       topic,
-      payload: context.devices?.exclusive === undefined ? copy : Buffer.from(copy.buffer, copy.byteOffset, copy.length),
+      payload: context.devices?.exclusive?.toPayload(copy) ?? copy,
       qos,
       retain,
       properties: toMessageProperties(properties),

@@ -1,3 +1,6 @@
+import type { Given } from '../../config/field.ts';
+import { choice, text, time } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
 import type { DenyRule, DenyTarget } from './access/deny-list.ts';
 import { type BrokerCounters, createBrokerCounters } from './broker-counters.ts';
 import { addressToText } from '../../base/address.ts';
@@ -13,6 +16,17 @@ import { UndoStack } from '../../base/collections/undo-stack.ts';
 import { placementOf } from '../../state/placement/feature.ts';
 import { toBuiltInNode } from '../../host/host-of.ts';
 
+const denyOptions = methodOptions({
+  /** What `value` is. */
+  by: choice(['client', 'user', 'address', 'client-pattern', 'user-pattern'], { required: true }),
+  /** A client id, a user, an IP address or a range such as `10.0.0.0/8`, or a pattern with `*` for any text. */
+  value: text({ required: true }),
+  /** When the entry ends. @defaultValue never */
+  until: time({ aliases: ['untilMs'] }),
+  /** A note for people. Clients do not see it. */
+  reason: text(),
+});
+
 /** The MQTT broker of one node. `await using` stops it. */
 export interface MqttBroker extends AsyncDisposable {
   /** `host:port` of the first listener. */
@@ -26,7 +40,7 @@ export interface MqttBroker extends AsyncDisposable {
   /** A snapshot of the broker's counters. */
   stats(): Readonly<BrokerCounters>;
   /** Disconnects clients and refuses them on all nodes. Rejects with `invalid-options`. */
-  deny(rule: DenyRule): Promise<DenyReport>;
+  deny(rule: Given<typeof denyOptions>): Promise<DenyReport>;
   /** Removes an entry of the deny list. Rejects with `invalid-options` if there is none. */
   allow(target: DenyTarget): Promise<DenyReport>;
   /** The deny list. */
@@ -94,12 +108,14 @@ class BrokerOnNode implements MqttBroker {
     return { ...this.#counters };
   }
 
-  async deny(rule: DenyRule): Promise<DenyReport> {
-    return this.#requireRunning().sharedDenyList.deny(rule);
+  async deny(rule: Given<typeof denyOptions>): Promise<DenyReport> {
+    const { until, ...entry } = denyOptions.read('broker.deny', rule);
+    return this.#requireRunning().sharedDenyList.deny(until === undefined ? entry : { ...entry, untilMs: until });
   }
 
   async allow(target: DenyTarget): Promise<DenyReport> {
-    return this.#requireRunning().sharedDenyList.allow(target);
+    // A program may pass an entry of `denied()`.
+    return this.#requireRunning().sharedDenyList.allow(denyOptions.read('broker.allow', target));
   }
 
   denied(): readonly DenyRule[] {

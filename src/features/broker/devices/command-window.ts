@@ -56,7 +56,9 @@ export class CommandWindow {
   withdraw(key: object): boolean {
     const index = this.#waiting.findIndex((command) => command.key === key);
     if (index < 0) return false;
-    this.#waiting.splice(index, 1)[0]?.reject(new ClusterError('unavailable', 'the command was not sent, because the client had too many in flight'));
+    this.#waiting
+      .splice(index, 1)[0]
+      ?.reject(new ClusterError('unavailable', 'the command was not sent, because the client had too many in flight'));
     return true;
   }
 

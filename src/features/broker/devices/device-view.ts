@@ -72,7 +72,9 @@ export interface BrokerDevices {
    * Set if the listener has only devices, as that of `createMqttGateway`. The gateway then gets each client when it
    * connects, and decides on all topics and filters. Harmless mistakes in packets are tolerated.
    */
-  readonly exclusive?: { limitCommands(client: Pick<ViewedClient, 'clientId' | 'close'>): CommandLimits };
+  readonly exclusive?: {
+ toPayload(bytes: Uint8Array): Uint8Array;
+ limitCommands(client: Pick<ViewedClient, 'clientId' | 'close'>): CommandLimits };
   /** Reports a message that neither the gateway nor any subscriber accepted. */
   readonly reportUnreceived: (topic: string) => void;
 }
@@ -400,8 +402,7 @@ export class DeviceView implements DeviceClient {
     // If the gateway has not accepted this client, nobody has checked that it may publish for the child.
     const outcomeWithoutGateway = live.child === undefined ? 'retry' : 'not-authorized';
     const outcome =
-      this.attachToGateway()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ??
-      outcomeWithoutGateway;
+      this.attachToGateway()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? outcomeWithoutGateway;
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
     if (this.#filters !== undefined) this.#onDeviceMessage(topic);
     if (userProperties?.some(([name]) => !Object.hasOwn(headers, name)) === true) {
@@ -429,7 +430,9 @@ export class DeviceView implements DeviceClient {
     if (!this.#principal.allows('mqtt-subscribe', request)) return undefined;
     const mayOnlyWatch = commands !== undefined;
     const outcome = this.attachToGateway()?.onSubscribe(filter, mayOnlyWatch);
-    if (outcome === 'granted') (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
+    if (outcome === 'granted') {
+      (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
+    }
     return outcome;
   }
 

@@ -58,7 +58,14 @@ export class GatewayPreset implements NetworkComponent {
   stats(): Readonly<Record<string, number>> {
     const { refused, postponed, takenOver, violations, messagesIn, messagesOut } = this.#counters;
     const { messagesRefused, headersDropped } = this.#counters;
-    const ofClients = { clients: this.#sessions.size, refused, postponed, takenOver, violations, ackTimeouts: this.#ackTimeouts };
+    const ofClients = {
+      clients: this.#sessions.size,
+      refused,
+      postponed,
+      takenOver,
+      violations,
+      ackTimeouts: this.#ackTimeouts,
+    };
     return { ...this.#server.counters, ...ofClients, messagesIn, messagesOut, messagesRefused, headersDropped };
   }
 
@@ -109,7 +116,7 @@ export class GatewayPreset implements NetworkComponent {
       leaveSession: (entry) => entry.end(),
       isForeignSubscription: () => false,
       invalidateRoutingCache: () => undefined,
-      readRetained: async function* readNothing() {},
+      readRetained: readNothing,
       onClient: () => undefined,
     };
   }
@@ -126,6 +133,8 @@ export class GatewayPreset implements NetworkComponent {
       isPrivateTopic: () => true,
       reportUnreceived: () => undefined,
       exclusive: {
+        // User-defined protocols call methods of `Buffer`.
+        toPayload: (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
         limitCommands: (client) => ({
           waitingMax: queueMax,
           watchAck: () =>
@@ -140,6 +149,8 @@ export class GatewayPreset implements NetworkComponent {
     };
   }
 }
+
+async function* readNothing(): AsyncGenerator<never> {}
 
 /** Converts the hook of a gateway to a login of the broker, for which a missing `allows` would allow every device. */
 function toLogin(authenticate: Authenticate): Login {

@@ -33,9 +33,7 @@ export class LocalSessions {
   open(client: ConnectedClient, { clientId }: OpenSessionRequest, onOpened: OnOpened): () => void {
     let isAbandoned = false;
     // An admission starts the next queued connection, so a synchronous one could overflow the stack.
-    queueMicrotask(() => {
-      if (!isAbandoned) this.#open(client, clientId, onOpened);
-    });
+    void Promise.resolve().then(() => isAbandoned || this.#open(client, clientId, onOpened));
     return () => void (isAbandoned = true);
   }
 

@@ -6,6 +6,7 @@ import type { Authenticate, Decoded, DecodedItem, DeviceProtocol, DeviceRef } fr
 import type { HostNode } from '../../../host/host-node.ts';
 import { createGateway, type NodeGateway } from '../api/gateway.ts';
 import { findDeviceByName } from '../gateway/frame-items.ts';
+import { GuardedProtocol } from '../gateway/guarded-protocol.ts';
 import { createComponent } from './create-component.ts';
 import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.ts';
 import { admitCertificate, admitModem } from './admit-certificate.ts';
@@ -112,6 +113,7 @@ function immutableSettings({ options, transport, protocol }: ListenerPlan): unkn
 
 function toSettings(node: HostNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
   const { authenticate, paused = false } = options;
+  const guarded = new GuardedProtocol(protocol, node.parts.logger);
   return {
     ...defaultLimits,
     // The device list of a Zigbee bridge is large, and a lamp that has reported `online` may be silent for days.
@@ -128,6 +130,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     identify:
       protocol.identify &&
       guard(node, protocol, 'identify', (handshake) => checkDevice(protocol.identify?.(handshake))),
+    decode: (message, client) => guarded.decode(message, client),
     subprotocols: protocol.subprotocols,
     // `limitGuesses` rate-limits failed logins, against password guessing.
     authenticate:

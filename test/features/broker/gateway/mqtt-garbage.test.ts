@@ -74,7 +74,9 @@ describe('garbage at an MQTT listener', () => {
     assert.ok(closed > 50, `only ${closed} were closed`);
     assert.equal(fixture.server.stats()['connections'], 1);
     assert.equal(fixture.server.stats()['clients'], 1);
-    const strange = fixture.owner.messages.filter(({ topic }) => findTopicError(topic) !== undefined || topic.includes('\0'));
+    const strange = fixture.owner.messages.filter(
+      ({ topic }) => findTopicError(topic) !== undefined || topic.includes('\0'),
+    );
     assert.deepEqual(strange, []);
   });
 

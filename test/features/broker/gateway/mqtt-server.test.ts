@@ -329,7 +329,10 @@ describe('an MQTT listener', () => {
       await first.turn();
       late.resolve(admit);
       await first.turn();
-      assert.deepEqual([first.closed, fixture.owner.takeLog(), fixture.server.stats()['clients']], [false, ['c1 in'], 1]);
+      assert.deepEqual(
+        [first.closed, fixture.owner.takeLog(), fixture.server.stats()['clients']],
+        [false, ['c1 in'], 1],
+      );
     });
 
     it('lets no other user take a client id', async () => {
@@ -469,7 +472,7 @@ describe('an MQTT listener', () => {
 
     it('on an unknown topic are refused, also if that is known only later', async () => {
       const fixture = await new MqttFixture().start();
-      fixture.owner.outcome = async () => 'topic-invalid';
+      fixture.owner.outcome = () => Promise.resolve<MessageOutcome>('topic-invalid');
       const client = await fixture.connect({ clientId: 'c1' });
       client.take();
       assert.deepEqual(await client.say(publish({})), ['puback 5 0x90']);

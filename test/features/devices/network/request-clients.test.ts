@@ -11,7 +11,7 @@ describe('the clients of an HTTP or CoAP listener', () => {
     const clock = new Simulator({ seed: 1 });
     const context = new ComponentContext(
       { clock, random: clock.random, logger: silentLogger },
-      { ...defaultLimits, paused: false, hasTopics: true, authenticate: undefined },
+      { ...defaultLimits, paused: false, hasTopics: true, authenticate: undefined, decode: () => [] },
     );
     const clients = new RequestClients(context, (client) =>
       client.listen({

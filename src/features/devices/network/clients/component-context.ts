@@ -30,6 +30,8 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   /** The protocol reads and writes JSON. */
   readonly isJson?: boolean;
   readonly findRoute?: DeviceProtocol['findRoute'];
+  /** Decodes a message without handling it. It never throws. */
+  readonly decode: DeviceProtocol['decode'];
   readonly identify?: DeviceProtocol['identify'];
   readonly subprotocols?: DeviceProtocol['subprotocols'];
   /**

@@ -1,13 +1,15 @@
 import { bytesToBase64 } from '../../../../base/base64.ts';
 import { emptyBytes } from '../../../../base/bytes.ts';
-import { ClusterError } from '../../../../base/errors.ts';
+import { ClusterError, errorText } from '../../../../base/errors.ts';
 import { textToBytes } from '../../../../base/text.ts';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.ts';
+import { within } from '../../../../base/time/waiting.ts';
 import { after, type CancelTimer, type MonotonicMs } from '../../../../base/clock.ts';
 import type { PeerCertificate } from '../../../../io/transport/connections.ts';
 import type {
   AcceptedHandshake,
   ClientBacklog,
+  Decoded,
   DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
@@ -15,9 +17,9 @@ import type {
   MessageOutcome,
   TransportMessage,
 } from '../../api/device.ts';
-import { ByteWindow } from '../framing/byte-window.ts';
 import { lineToMessage, messageToLine, noHeaders } from '../framing/topic-line.ts';
 import { type Accept, admitAll, type ComponentContext, isAccepted } from './component-context.ts';
+import { type DecodedFrame, FrameBacklog, splitReplies } from './frame-backlog.ts';
 import { IdleTimer } from './idle-timer.ts';
 import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.ts';
 
@@ -46,6 +48,8 @@ export interface FrameTransport {
 /** Time for which a frame is retried. It covers a restart of a sink's node, and frees the backlog if none returns. */
 const retryMsMax = 300_000;
 const backoff: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
+/** Time for decoding a frame before its turn. The frames before it wait meanwhile. */
+const decodeAheadMsMax = 10_000;
 
 /**
  * A device client on TCP, WebSocket or UDP. The transport passes it frames with `onFrame`, and it delivers them to the
@@ -54,6 +58,9 @@ const backoff: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
  * Frames wait in a backlog until the client is admitted, while the listener is paused, and while the gateway is still
  * handling the previous frame. A full backlog pauses reading, or drops frames if there is no connection. The client is
  * closed if it sends no acceptable message within `firstMessageMs`, or later becomes idle.
+ *
+ * While a command awaits its reply, the waiting frames are decoded early, and only their replies are delivered. The
+ * frame that is being handled may be waiting for that very command, or for a failover.
  *
  * These transports have no acknowledgement, so a device never sends a frame again. The backlog therefore outlives the
  * connection, and the gateway gets `onClosed` only after the last frame.
@@ -73,12 +80,12 @@ export class FrameClient implements DeviceClient, ClientBacklog {
   readonly #context: ComponentContext;
   readonly #transport: FrameTransport;
   readonly #idle: IdleTimer;
-  /** Queued frames, each prefixed with its length. One shared buffer avoids an object for each small frame. */
-  readonly #backlog = new ByteWindow();
-  #backlogCount = 0;
+  readonly #backlog = new FrameBacklog();
   #handlers: DeviceClientHandlers | undefined;
   /** True until `open`, and while the gateway handles a frame asynchronously. New frames are queued meanwhile. */
   #isBusy = true;
+  /** True while `#findReplies` waits. Nothing is delivered meanwhile. */
+  #isFindingReplies = false;
   #isReading = true;
   /** The gateway has accepted a message or a subscription of this client. */
   #hasBeenAccepted = false;
@@ -199,9 +206,9 @@ export class FrameClient implements DeviceClient, ClientBacklog {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#retry?.cancel();
-    const droppedCount = this.#backlogCount + (this.#retry === undefined ? 0 : 1);
+    const droppedCount = this.#backlog.count + (this.#retry === undefined ? 0 : 1);
     this.#context.reportDrop(this.remote, `its connection has ended: ${reason}`, droppedCount);
-    this.#backlog.drop(this.#backlog.length);
+    this.#backlog.clear();
     this.#disconnect(reason);
     this.#transport.onFinished?.(reason);
     this.#resolveWaiters(Infinity);
@@ -221,7 +228,7 @@ export class FrameClient implements DeviceClient, ClientBacklog {
   }
 
   get #pendingCount(): number {
-    return this.#backlogCount + (this.#isBusy ? 1 : 0);
+    return this.#backlog.count + (this.#isBusy ? 1 : 0);
   }
 
   /** A pause does not hold the frames of a client that this side has closed, because its listener may be stopping. */
@@ -250,15 +257,11 @@ export class FrameClient implements DeviceClient, ClientBacklog {
   readonly onFrame = (frame: Uint8Array): void => {
     const { counters, settings } = this.#context;
     counters.received += 1;
-    const isFull = this.#backlog.length > settings.bufferedBytesMax && this.#transport.setReading === undefined;
+    const isFull = this.#backlog.bytes > settings.bufferedBytesMax && this.#transport.setReading === undefined;
     if (this.#isDisconnected) this.#context.reportDrop(this.remote, 'its connection has ended');
     else if (isFull) this.#context.reportDrop(this.remote, 'more than bufferedMax bytes wait');
-    else if (!this.#isBusy && !settings.paused && this.#backlogCount === 0) this.#deliver(frame);
-    else {
-      this.#backlog.add(new Uint8Array(Uint32Array.of(frame.length).buffer));
-      this.#backlog.add(frame);
-      this.#backlogCount += 1;
-    }
+    else if (!this.#isBusy && !settings.paused && this.#backlog.count === 0) this.#deliver(frame);
+    else this.#backlog.add(frame);
   };
 
   /** Resets the idle timeout for a keep-alive that is not a message. It does not count as the first message. */
@@ -285,33 +288,56 @@ export class FrameClient implements DeviceClient, ClientBacklog {
     // that the device's own timeout ends first.
     if (this.#hasNewActivity) this.#idle.reset(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
     this.#hasNewActivity = false;
-    const isReading = this.#backlog.length <= bufferedBytesMax;
+    const isReading = this.#backlog.bytes <= bufferedBytesMax;
     if (isReading !== this.#isReading && !this.#isDisconnected) this.#transport.setReading?.(isReading);
     this.#isReading = isReading;
     if (this.#endReason !== undefined && this.#pendingCount === 0) this.discard(this.#endReason);
   }
 
   #deliverBacklog(): void {
-    while (!this.#isBusy && this.#backlog.length > 0) {
-      const bytes = this.#backlog.view();
-      const [size = 0] = new Uint32Array(bytes.slice(0, 4).buffer);
-      this.#backlog.drop(4 + size);
-      this.#backlogCount -= 1;
-      this.#deliver(bytes.subarray(4, 4 + size));
+    if (this.#isFindingReplies) return;
+    while (!this.#isBusy && this.#backlog.count > 0) {
+      const { frame, rest } = this.#backlog.shift();
+      if (Array.isArray(rest) && rest.length === 0) this.#onOutcome('taken');
+      else this.#deliver(frame, rest);
     }
+    const handlers = this.#handlers;
+    if (this.#backlog.mayDecodeNext && handlers?.inbox?.awaitsReply === true) void this.#findReplies(handlers);
   }
 
-  #deliver(payload: Uint8Array): void {
-    const { hasTopics } = this.#context.settings;
-    const outcome = this.#handlers?.onMessage(
-      hasTopics ? lineToMessage(payload) : { topic: '', payload, qos: 1, headers: noHeaders },
-    );
+  /** Delivers the replies in the next frame that is not decoded yet, once the gateway has decoded the current one. */
+  async #findReplies(handlers: DeviceClientHandlers): Promise<void> {
+    this.#isFindingReplies = true;
+    await (handlers.isChecking?.() === true ? handlers.whenPublished?.() : this.#decodeAhead(this.#backlog.takeToDecode()));
+    this.#isFindingReplies = false;
+    this.proceed();
+  }
+
+  async #decodeAhead(next: DecodedFrame): Promise<void> {
+    const { clock, settings } = this.#context;
+    const message = this.#toMessage(next.frame);
+    const decoding = Promise.resolve(settings.decode(message, this));
+    const decoded = await within(clock, decodeAheadMsMax, decoding, 'no result').catch(errorText);
+    // After a failure, the frame is decoded again in its turn, where the gateway reports the error.
+    if (typeof decoded === 'string' || this.#isClosed) return;
+    const { replies, rest } = splitReplies(decoded);
+    next.rest = rest;
+    if (replies.length > 0) await this.#handlers?.onMessage({ ...message, decoded: replies });
+  }
+
+  #toMessage(payload: Uint8Array): TransportMessage {
+    return this.#context.settings.hasTopics ? lineToMessage(payload) : { topic: '', payload, qos: 1, headers: noHeaders };
+  }
+
+  #deliver(payload: Uint8Array, decoded?: Decoded): void {
+    const message = this.#toMessage(payload);
+    const outcome = this.#handlers?.onMessage(decoded === undefined ? message : { ...message, decoded });
     if (outcome === undefined) return;
     if (typeof outcome === 'string' && outcome !== 'retry') this.#onOutcome(outcome);
-    else void this.#awaitOutcome(outcome, new Uint8Array(payload));
+    else void this.#awaitOutcome(outcome, { frame: new Uint8Array(payload), rest: decoded });
   }
 
-  async #awaitOutcome(pending: MessageOutcome | Promise<MessageOutcome>, frame: Uint8Array): Promise<void> {
+  async #awaitOutcome(pending: MessageOutcome | Promise<MessageOutcome>, frame: DecodedFrame): Promise<void> {
     this.#isBusy = true;
     const outcome = await pending;
     if (outcome === 'retry') return this.#retryLater(frame);
@@ -324,14 +350,14 @@ export class FrameClient implements DeviceClient, ClientBacklog {
    * Delivers a frame again that the gateway could not accept for now. The later frames wait for it. A connection is
    * closed, which is the only way to tell a device that it should keep its next reports or try another node.
    */
-  #retryLater(frame: Uint8Array): void {
+  #retryLater({ frame, rest }: DecodedFrame): void {
     if (this.onlineForMs === undefined) this.close('overloaded');
     if (this.#isClosed) return;
     const { clock, random } = this.#context;
     const { attempts = 0, untilMs = after(clock.now(), retryMsMax) } = this.#retry ?? {};
     const cancel = clock.setTimer(after(clock.now(), retryDelayMs(backoff, attempts, random)), () => {
       this.#isBusy = false;
-      this.#deliver(frame);
+      this.#deliver(frame, rest);
       this.proceed();
     });
     this.#retry = { attempts: attempts + 1, untilMs, cancel };
@@ -349,7 +375,7 @@ export class FrameClient implements DeviceClient, ClientBacklog {
       if (!this.#hasBeenAccepted) this.#transport.unauthenticated?.leave();
       this.#hasBeenAccepted = true;
       this.#hasNewActivity = true;
-    } else if (this.onlineForMs !== undefined && !this.#hasBeenAccepted && this.#backlogCount === 0) {
+    } else if (this.onlineForMs !== undefined && !this.#hasBeenAccepted && this.#backlog.count === 0) {
       this.discard('protocol');
     }
   }

@@ -74,6 +74,17 @@ describe('devices on Modbus', function suite() {
     );
   });
 
+  it('get commands while the handler of a report still runs', async () => {
+    const site = await Site.open();
+    await serveUnits(site, new Set([1, 2]));
+    const { promise, resolve } = Promise.withResolvers<void>();
+    site.node('a').bus.subscribe('/device/meter/*/message/property/report', () => promise);
+    await site.listen({ ...options, acknowledge: 'handled', acknowledgeTimeout: '1m' });
+    const ended = await site.command('meter/m1', 'write', { limit: 7 }, { timeout: '4s' });
+    assert.deepEqual(await ended(), { limit: 7 });
+    resolve();
+  });
+
   it('are polled, read and written, even if one register is invalid', async () => {
     const site = await Site.open();
     await serveUnits(site, new Set([1, 2]));
