@@ -73,8 +73,9 @@ export interface BrokerDevices {
    * connects, and decides on all topics and filters. Harmless mistakes in packets are tolerated.
    */
   readonly exclusive?: {
- toPayload(bytes: Uint8Array): Uint8Array;
- limitCommands(client: Pick<ViewedClient, 'clientId' | 'close'>): CommandLimits };
+    toPayload(bytes: Uint8Array): Uint8Array;
+    limitCommands(client: Pick<ViewedClient, 'clientId' | 'close'>): CommandLimits;
+  };
   /** Reports a message that neither the gateway nor any subscriber accepted. */
   readonly reportUnreceived: (topic: string) => void;
 }

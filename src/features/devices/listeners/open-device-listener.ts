@@ -205,7 +205,7 @@ function createDelegatingProtocol(plan: () => ListenerPlan, decode: DeviceProtoc
     name: current().name,
     needsLogin: current().needsLogin,
     decode: (message, client) =>
-      message.decoded ?? mapDecoded(decode(message, client), (decoded) => checkSecrets(decoded, plan())),
+      mapDecoded(message.decoded ?? decode(message, client), (decoded) => checkSecrets(decoded, plan())),
     encode: (device, command, client) => current().encode(device, command, client),
     findCommandTarget: (filter, client) => current().findCommandTarget(filter, client),
     grantsFilter: (filter, client) => current().grantsFilter?.(filter, client) === true,

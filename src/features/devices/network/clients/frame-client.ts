@@ -308,7 +308,9 @@ export class FrameClient implements DeviceClient, ClientBacklog {
   /** Delivers the replies in the next frame that is not decoded yet, once the gateway has decoded the current one. */
   async #findReplies(handlers: DeviceClientHandlers): Promise<void> {
     this.#isFindingReplies = true;
-    await (handlers.isChecking?.() === true ? handlers.whenPublished?.() : this.#decodeAhead(this.#backlog.takeToDecode()));
+    await (handlers.isChecking?.() === true
+      ? handlers.whenPublished?.()
+      : this.#decodeAhead(this.#backlog.takeToDecode()));
     this.#isFindingReplies = false;
     this.proceed();
   }
@@ -326,7 +328,9 @@ export class FrameClient implements DeviceClient, ClientBacklog {
   }
 
   #toMessage(payload: Uint8Array): TransportMessage {
-    return this.#context.settings.hasTopics ? lineToMessage(payload) : { topic: '', payload, qos: 1, headers: noHeaders };
+    return this.#context.settings.hasTopics
+      ? lineToMessage(payload)
+      : { topic: '', payload, qos: 1, headers: noHeaders };
   }
 
   #deliver(payload: Uint8Array, decoded?: Decoded): void {

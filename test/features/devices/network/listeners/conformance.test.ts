@@ -19,7 +19,14 @@ describe('the transports of listeners', function suite() {
     const plan = planListener({ listen: `${scheme}://a:7000`, insecure: true });
     const context = new ComponentContext(
       { ...node.parts, logger: silentLogger },
-      { ...defaultLimits, messageBytesMax: 500, paused: false, hasTopics: true, authenticate: undefined, decode: () => [] },
+      {
+        ...defaultLimits,
+        messageBytesMax: 500,
+        paused: false,
+        hasTopics: true,
+        authenticate: undefined,
+        decode: () => [],
+      },
     );
     return createComponent({
       node,

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../../src/base/errors.ts';
 import { bytesToText, textToBytes } from '../../../../../src/base/text.ts';
+import { sleep } from '../../../../../src/base/time/waiting.ts';
+import type { FrameMessage } from '../../../../../src/features/devices/api/device-definition.ts';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.ts';
 import { replyTo, Site } from './site.ts';
 import { connect } from './speeches.ts';
@@ -35,33 +37,38 @@ describe('a reply behind an unconfirmed message of its device', function suite()
     });
   }
 
-  it('passes reports, which keep their order and are decoded once', async () => {
-    const site = await Site.open();
-    const release = holdEvents(site);
-    const decoded: string[] = [];
-    const protocol = defineDeviceProtocol({
-      product: 'p',
-      frame: { delimiter: '\n' },
-      decode: (_, { text }) => {
+  for (const mode of ['synchronous', 'asynchronous']) {
+    it(`passes reports, which keep their order and get one ${mode} decoding`, async () => {
+      const site = await Site.open();
+      const release = holdEvents(site);
+      const decoded: string[] = [];
+      const decode = (text: string): FrameMessage => {
         decoded.push(text);
         if (text === 'started') return { device: 'd', event: text, send: 'ack' };
         return { device: 'd', properties: { text }, ...(text === 'done' && { reply: { output: text } }) };
-      },
-      encode: ({ name }) => name,
+      };
+      const { clock } = site.node('a').parts;
+      const protocol = defineDeviceProtocol({
+        product: 'p',
+        frame: { delimiter: '\n' },
+        decode: (_, { text }) =>
+          mode === 'synchronous' ? decode(text) : sleep(clock, text.length).then(() => decode(text)),
+        encode: ({ name }) => name,
+      });
+      await site.listen({ listen: 'tcp://a:7000', protocol, ...handled });
+      const peer = await (await site.dial()).say('started\n1\n2\n');
+      const ended = await site.command('p/d', 'limit', 16, { timeout: '4s' });
+      await peer.say('3\ndone\n4\n');
+      assert.deepEqual([await ended(), site.reports], ['done', []]);
+      release();
+      await site.pass(500);
+      assert.deepEqual(decoded, ['started', '1', '2', '3', 'done', '4']);
+      assert.deepEqual(
+        site.reports,
+        decoded.slice(1).map((text) => `d {"text":"${text}"}`),
+      );
     });
-    await site.listen({ listen: 'tcp://a:7000', protocol, ...handled });
-    const peer = await (await site.dial()).say('started\n1\n2\n');
-    const ended = await site.command('p/d', 'limit', 16, { timeout: '4s' });
-    await peer.say('3\ndone\n4\n');
-    assert.deepEqual([await ended(), site.reports], ['done', []]);
-    release();
-    await site.pass(500);
-    assert.deepEqual(decoded, ['started', '1', '2', '3', 'done', '4']);
-    assert.deepEqual(
-      site.reports,
-      decoded.slice(1).map((text) => `d {"text":"${text}"}`),
-    );
-  });
+  }
 
   it('does not lift the limit of the backlog', async () => {
     const site = await Site.open();
