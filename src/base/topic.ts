@@ -338,7 +338,7 @@ function isWildcardCode(code: number): boolean {
   return code === 0x2a || code === 0x2b || code === 0x23 || code === 0x7b || code === 0x7d || code === 0x2c;
 }
 
-function normalizeSlashes(topic: string): string {
+export function normalizeSlashes(topic: string): string {
   const isNormal = topic.charCodeAt(0) === slash && topic.charCodeAt(topic.length - 1) !== slash;
   return isNormal ? topic : `/${trimSlashes(topic)}`;
 }

@@ -90,5 +90,7 @@ function areHeaders(headers: unknown): boolean {
 }
 
 function isStorable(text: unknown, bytesMax: number): boolean {
-  return typeof text === 'string' && utf8Length(text) <= bytesMax && isWellFormed(text);
+  if (typeof text !== 'string') return false;
+  // A UTF-16 code unit takes at most three bytes, so a short string needs no count.
+  return (text.length * 3 <= bytesMax || utf8Length(text) <= bytesMax) && isWellFormed(text);
 }

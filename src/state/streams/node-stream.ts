@@ -1,6 +1,7 @@
 import { ClusterError } from '../../base/errors.ts';
-import { normalizeTopic } from '../../base/topic.ts';
+import { normalizeSlashes } from '../../base/topic.ts';
 import { findReceiverVersion } from '../../cluster/bus/event-version.ts';
+import { emptyStringMap } from '../../cluster/rpc/context-meta.ts';
 import { refuseLaterVersionsFrom040 } from '../../host/upgrade-from-0.4.ts';
 import type {
   AppendOptions,
@@ -37,6 +38,7 @@ import type { ChunkSource, NewRecord, ReadRequest } from './stream-host.ts';
 export class NodeStream implements EventStream {
   readonly name: string;
   readonly #parts: NodeStreamParts;
+  readonly #defaultTopic: string;
   #queue: AppendQueue | undefined;
   /**
    * Remembers where recent reads ended. Merging a stream after a network partition can give those sequences to other
@@ -47,6 +49,7 @@ export class NodeStream implements EventStream {
   constructor(name: string, parts: NodeStreamParts) {
     this.name = name;
     this.#parts = parts;
+    this.#defaultTopic = `/stream/${name}`;
   }
 
   append(value: unknown, options?: AppendOptions): Promise<AppendReceipt> {
@@ -151,10 +154,11 @@ export class NodeStream implements EventStream {
   }
 
   #toRecord(value: unknown, options: CheckedAppendOptions): NewRecord {
-    const { topic = `/stream/${this.name}`, id, expect, headers, key } = options;
+    const { topic = this.#defaultTopic, id, expect, headers, key } = options;
     const { self, edge, codec } = this.#parts;
     // Copy the headers, because the program may reuse the object while the record is queued.
-    const head = { source: self, id, key, edge, headers: { ...headers }, missed: undefined };
-    return { topic: normalizeTopic(topic), head, value: codec.encode(value), expect };
+    const copy = headers === undefined ? emptyStringMap : { ...headers };
+    const head = { source: self, id, key, edge, headers: copy, missed: undefined };
+    return { topic: normalizeSlashes(topic), head, value: codec.encode(value), expect };
   }
 }
