@@ -10,9 +10,7 @@ import { methodOptions, signal } from '../../config/method-options.ts';
 import { recordNameBytesMax } from './machine/record-head.ts';
 
 // These limits reject options with which a record could be stored but not read back.
-const recordName = code<string>(`a string of at most ${recordNameBytesMax} bytes`, (value) =>
-  isStorable(value, recordNameBytesMax),
-);
+const recordName = code<string>(`a string of at most ${recordNameBytesMax} bytes`, isRecordName);
 
 const publishAtShape = {
   /** String headers that are sent with the value. */
@@ -60,7 +58,7 @@ export type CheckedAppendOptions = Resolved<typeof appendOptions>;
 
 /** Throws `invalid-options` or `invalid-topic`. */
 export function checkAppendOptions(options: AppendOptions | undefined): CheckedAppendOptions {
-  const checked = appendOptions.read('append', options);
+  const checked = areCommonOptions(options) ? options : appendOptions.read('append', options);
   const { topic } = checked;
   const why = topic === undefined ? undefined : findTopicError(topic);
   if (why === undefined) return checked;
@@ -79,6 +77,22 @@ export function writeUnlessAborted<T>(abort: AbortSignal | undefined, write: () 
   if (!abort.aborted) return unlessAborted(write(), abort);
   const context = { cause: abort.reason, ran: false };
   return Promise.reject(new ClusterError('cancelled', 'the signal was aborted, so nothing was stored', context));
+}
+
+/** True for a valid topic, id and key alone. The copy that `read` makes of them would cost up to a tenth of an append. */
+function areCommonOptions(options: unknown): options is CheckedAppendOptions {
+  if (!isRecord(options) || Object.getPrototypeOf(options) !== Object.prototype) return false;
+  for (const name in options) {
+    const value = options[name];
+    const isValid =
+      name === 'topic' ? typeof value === 'string' : (name === 'id' || name === 'key') && isRecordName(value);
+    if (!isValid) return false;
+  }
+  return true;
+}
+
+function isRecordName(value: unknown): boolean {
+  return isStorable(value, recordNameBytesMax);
 }
 
 function areHeaders(headers: unknown): boolean {

@@ -126,6 +126,21 @@ describe('streams.define with a signal', () => {
 });
 
 describe('checkAppend', () => {
+  it('judges a topic, id and key alike with and without other options', () => {
+    const judge = (options: object): unknown => {
+      try {
+        return checkAppend('orders', options);
+      } catch (error) {
+        return ClusterError.from(error, 'internal').message;
+      }
+    };
+    for (const name of ['topic', 'id', 'key', 'other']) {
+      for (const value of ['/a', '', '/*', '\uD800', 'ü'.repeat(9000), 1, null, undefined]) {
+        assert.equal(judge({ [name]: value }), judge({ [name]: value, expect: 0 }));
+      }
+    }
+  });
+
   it('refuses what append would', () => {
     checkAppend('orders', { id: 'x', headers: { a: 'b' } });
     assert.throws(() => checkAppend('orders', { topic: '/a/*' }), { code: 'invalid-topic' });
