@@ -77,6 +77,8 @@ export interface LinkPeer extends NodeId {
   readonly wireVersion: number;
   /** Optional features that both sides support, and the traits of the peer. */
   readonly capabilities: ReadonlySet<string>;
+  /** @internal The name that `authenticate` gave an RSocket client. Several links may have the same one. */
+  readonly clientName?: string;
   /** The data MIME type from the SETUP frame of an RSocket client. Undefined for other roles. */
   readonly dataType?: string;
   /** @internal True for an RSocket client that sends ScaleCube's headers in place of composite metadata. */
@@ -86,6 +88,11 @@ export interface LinkPeer extends NodeId {
    * account.
    */
   readonly requireCall?: (service: string) => void;
+}
+
+/** Who a peer is, for handlers and limits. The name of a client's link differs, because it is unique. */
+export function loginOf({ account, clientName, name }: LinkPeer): string {
+  return account ?? clientName ?? name;
 }
 
 /**

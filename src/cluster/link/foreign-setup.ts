@@ -83,7 +83,8 @@ export class ForeignSetup {
 
   #admit(link: RsocketLink, { watch, ...login }: ForeignLogin, setup: Setup): void {
     if (link.isEnded) return;
-    const refusal = this.#owner.findRefusal(login.name) ?? this.#registerWithAccount(link, login.account);
+    const refusal =
+      this.#owner.findRefusal(login.clientName ?? login.name) ?? this.#registerWithAccount(link, login.account);
     if (refusal !== undefined) {
       this.#reject(link, refusal);
       return;
@@ -138,11 +139,11 @@ export class ForeignSetup {
   }
 }
 
-type ForeignLogin = Pick<LinkPeer, 'name'> & Partial<AccountLogin>;
+type ForeignLogin = Pick<LinkPeer, 'name' | 'clientName'> & Partial<AccountLogin>;
 
-/** Makes a unique link name, because many clients can share an account. */
-function toLinkName(account: string, { id }: RsocketLink): string {
-  return `${account} #${id}`;
+/** Makes a unique link name, because many clients can share an account or a name. */
+function toLinkName(login: string, { id }: RsocketLink): string {
+  return `${login} #${id}`;
 }
 
 /**
@@ -150,7 +151,9 @@ function toLinkName(account: string, { id }: RsocketLink): string {
  * client.
  */
 function findLogin(result: unknown, link: RsocketLink): ForeignLogin | undefined {
-  if (typeof result === 'string') return result === '' ? undefined : { name: result };
+  if (typeof result === 'string') {
+    return result === '' ? undefined : { name: toLinkName(result, link), clientName: result };
+  }
   const account = readField(result, 'account');
   return typeof account === 'string' && account !== '' ? { name: toLinkName(account, link), account } : undefined;
 }

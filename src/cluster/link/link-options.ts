@@ -129,8 +129,8 @@ export interface AccountLogin extends RsocketAccount {
 
 /**
  * Authenticates an RSocket client. Returns a name for a client that may call the services of your program, or
- * `undefined` to reject it. A rejected promise, an exception, or the name of a member or a guest also rejects it. A
- * later client of the same name replaces the earlier one.
+ * `undefined` to reject it. A rejected promise, an exception, or the name of a member or a guest also rejects it.
+ * Several clients may have the same name.
  */
 export type RsocketAuthenticator = (client: RsocketClient) => Promise<string | undefined>;
 

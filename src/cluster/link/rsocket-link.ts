@@ -1,7 +1,16 @@
 import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../base/clock.ts';
 import { finishNow, type Sliced } from '../../base/time/slices.ts';
 import type { ConnectionEnd, InnerConnection } from '../../io/transport/connections.ts';
-import type { IncomingStream, Link, LinkEndReason, LinkPeer, Stream, StreamRequest, StreamSink } from './api.ts';
+import {
+  type IncomingStream,
+  type Link,
+  type LinkEndReason,
+  type LinkPeer,
+  loginOf,
+  type Stream,
+  type StreamRequest,
+  type StreamSink,
+} from './api.ts';
 import type { ClientScheduler } from './client-scheduler.ts';
 import { FrameIntake } from './frame-intake.ts';
 import type { EngineEnd, RsocketEffects } from './machine/rsocket-effects.ts';
@@ -188,7 +197,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#peer = peer;
     this.#state = 'up';
     if (this.#isThrottledClient()) {
-      this.#intake?.throttle(peer.account ?? peer.name);
+      this.#intake?.throttle(loginOf(peer));
       if (this.#unreadBudget !== undefined) {
         this.#slowReader = new SlowReader(this.#unreadBudget, () => this.#abort());
       }
@@ -425,7 +434,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#intake?.clear();
     this.#clock.afterTurn(() => {
       const notifications = this.#notifyEnd(reason);
-      if (this.#isThrottledClient()) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, notifications);
+      if (this.#isThrottledClient()) this.#scheduler.runSliced(loginOf(this.#peer), notifications);
       else finishNow(notifications);
     });
   }

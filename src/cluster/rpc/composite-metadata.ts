@@ -130,6 +130,7 @@ function readRoute(content: Uint8Array): Route | undefined {
 export function findRoute(tag: string): Route | undefined {
   const words = tag.split('/').filter((word) => word !== '');
   const [first = '', second = '', third] = words;
+  if (words.length > 3) return undefined;
   if (third !== undefined) return { service: first, instanceId: second, method: third };
   if (second !== '') return { service: first, instanceId: '', method: second };
   const dot = first.lastIndexOf('.');

@@ -10,6 +10,7 @@ import {
   type Interaction,
   type Link,
   type Links,
+  loginOf,
   type Stream,
   streamErrorCodes,
   type StreamSink,
@@ -194,8 +195,9 @@ export class RpcServer {
   #acceptForeignRequest(incoming: IncomingStream, metadata: AdaptingRequest): StreamSink {
     const { stream, interaction } = incoming;
     const request = this.#toForeignCall(stream.link, metadata);
-    const { account, name } = stream.link.peer;
+    const { account } = stream.link.peer;
     if (account !== undefined) return this.#acceptForAccount(incoming, request, account);
+    const name = loginOf(stream.link.peer);
     // The built-in services trust their callers like members.
     const method = isSystemService(request.route.service)
       ? new ClusterError('unauthorized', `${name} may not call ${request.route.service}`)

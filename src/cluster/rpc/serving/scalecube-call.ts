@@ -100,7 +100,8 @@ function toRequest(
   if (entries.length > headersMax || textToBytes(entries.flat().join('')).length > headersBytesMax) {
     return `a call may have ${headersMax} headers with ${headersBytesMax} bytes in total`;
   }
-  const route = findRoute(qualifier);
+  // A namespace may have slashes, as in `v1/shop/echo`, and never names an instance. Its service is `v1.shop`.
+  const route = findRoute(qualifier.split('/').filter(Boolean).join('.'));
   if (route === undefined) return `the qualifier must be service/method, not ${qualifier}`;
   const headers = entries.filter(([name]) => !protocolHeaders.has(name));
   const invalid = headers.find(([name]) => !isHeader(name));

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../base/errors.ts';
 import type { OutsiderErrors } from '../../../base/outsider-errors.ts';
 import type { PayloadView } from '../../../base/payload-view.ts';
 import { type Codec, lentBytesMax } from '../../../io/codec/api.ts';
-import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.ts';
+import { type Link, loginOf, type Stream, type StreamFault, type StreamSink } from '../../link/api.ts';
 import { LinkCodec } from '../link-values.ts';
 import { checkItemSize } from '../payload-size.ts';
 import { decodeData, isRawValue } from '../raw-codec.ts';
@@ -41,8 +41,7 @@ export class StreamPort implements ResponsePort, StreamSink {
   }
 
   get caller(): string {
-    const { account, name } = this.#stream.link.peer;
-    return account ?? name;
+    return loginOf(this.#stream.link.peer);
   }
 
   get link(): Link {

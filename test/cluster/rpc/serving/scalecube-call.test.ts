@@ -66,6 +66,8 @@ async function startSite(): Promise<void> {
       }
     },
   });
+  const versioned = defineService('v1.shop', { version: '1.0.0', methods: { echo: call<number, number>() } });
+  site.node.rpc.register(versioned, { echo: (value) => value });
   await site.plant.pass(3000);
 }
 
@@ -129,6 +131,10 @@ describe('a ScaleCube client', () => {
       const noValue = host === 'c' ? ' | end' : 'end';
       let link: Link;
       before(async () => (link = await connect(host)));
+
+      it('calls the service `v1.shop` for the namespace `v1/shop`', async () => {
+        assert.equal(await request(link, 'v1/shop/echo', '7'), '7 | end');
+      });
 
       it('is the caller, and passes its own headers in both encodings', async () => {
         const json = '{"q":"/shop/who","order":"7","none":null,"scalebus-user":"ben","propagateDataType":"true"}';
