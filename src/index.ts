@@ -29,16 +29,14 @@ export {
   type ServiceContract,
   stream,
 } from './cluster/rpc/contract.ts';
+export type { CustomSelect, RegisterOptions, Select } from './cluster/rpc/call-fields.ts';
 export type {
   CallAllResult,
   CallContext,
   CallOptions,
   ClientInterceptor,
-  CustomSelect,
   OutgoingCall,
-  RegisterOptions,
   RpcStream,
-  Select,
   ServerInterceptor,
   ServiceClient,
   ServiceHandlers,

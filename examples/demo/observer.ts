@@ -67,7 +67,7 @@ async function openConsole(listen: string): Promise<string> {
 async function reportView(): Promise<void> {
   if (node.state !== 'running') return;
   // One call to every node that serves the contract. Each has its own answer or error.
-  const answers = await node.rpc.callAll(rateService, 'read', undefined, { timeoutMs: 400 });
+  const answers = await node.rpc.callAll(rateService, 'read', undefined, { timeout: '400ms' });
   const rates: Rates = Object.fromEntries(
     answers.flatMap((one) => (one.kind === 'value' ? [[one.node, one.value]] : [])),
   );

@@ -27,6 +27,7 @@ import { findSubject, isFrequentRequest } from '../host/operations/audit-rule.ts
 import { Live, toMessage } from '../host/operations/live.ts';
 import { findNamedPermission, type Operation } from '../host/operations/operation.ts';
 import type { OperationRequest } from '../host/operations/operation-request.ts';
+import type { RequestKey } from '../host/operations/request-key.ts';
 import { changePassword, type PasswordParts, requireOwnPassword } from './access/change-password.ts';
 import { Caller } from '../node/logins/caller.ts';
 import { handlePreflight, findCorsOrigin } from './access/cors.ts';
@@ -44,6 +45,7 @@ import {
   type PlainResponse,
   readHeader,
 } from './http-message.ts';
+import { runWithKey } from './idempotency-header.ts';
 import { pageResponse, type ReadPage } from './page-response.ts';
 import { findRoute, type FoundRoute, type Route } from './route.ts';
 import { KeyLimit } from '../base/time/rate-limit.ts';
@@ -347,7 +349,9 @@ export class ConsoleApp {
       requireOwnPassword(caller, operation.http);
       // `checkAccess` checks the caller's permission, and `handleHttp` is the handler.
       operation.checkAccess(input, caller);
-      response = await operation.handleHttp(input, this.#createRequest(request, caller));
+      response = await runWithKey(request, operation, caller, (key) =>
+        operation.handleHttp(input, this.#createRequest(request, caller, key)),
+      );
       return response instanceof Live ? response : resultToResponse(response);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
@@ -379,7 +383,7 @@ export class ConsoleApp {
     }
   }
 
-  #createRequest(request: ChargedRequest, caller: Caller): ConsoleOperationRequest {
+  #createRequest(request: ChargedRequest, caller: Caller, key: RequestKey | undefined): ConsoleOperationRequest {
     const { clock, api, sample, fleet, schemas, tokens, operations, audit } = this.#parts;
     const { tenant } = caller;
     const node = tenant === undefined ? this.#parts.node : toTenantNode(this.#parts.node, tenant, operations);
@@ -407,8 +411,7 @@ export class ConsoleApp {
       invoke: (wire, input, defaultValue) =>
         callWire(node.rpc, wire, input, withTrace({ ...defaultValue, ...options() }, trace)),
       body: () => readJson(request),
-      // The IETF draft puts the key in quotes, and most clients do not.
-      idempotencyKey: readHeader(request, 'idempotency-key')?.replace(/^"(.*)"$/, '$1'),
+      key,
       chargeMemory: request.chargeMemory,
       countAsTraffic: request.countAsTraffic,
       holdItems: (retention) => this.#parts.usage.holdItems(caller.principal, retention),

@@ -1,7 +1,7 @@
 import { fieldToSchema } from '../config/json-schema.ts';
 import { fields } from '../config/kinds.ts';
 import { packageVersion } from '../base/version.ts';
-import type { ServicePaths } from './clients/service-paths.ts';
+import { keyParameter, type ServicePaths } from './clients/service-paths.ts';
 import type { Route } from './route.ts';
 import { answerSchemas, namedSchemas } from './response-schemas.ts';
 import { describePermissions } from '../host/operations/operation.ts';
@@ -48,7 +48,7 @@ function describeRoute({ method, path, query, body, operation }: Route): unknown
       path.slice('/api'.length).replaceAll(/\W+(\w?)/g, (_all, letter: string) => letter.toUpperCase()),
     summary: summary.charAt(0).toUpperCase() + summary.slice(1) + (differs === undefined ? '' : ` (${differs})`),
     ...(right && { tags: [right[1]], description: `Needs the permission ${describePermissions(operation)}.` }),
-    parameters: [...inPath, ...inQuery],
+    parameters: [...inPath, ...inQuery, ...(operation.takesKey === true ? [keyParameter] : [])],
     ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema) } } : {}),
     responses: { 200: { description: events ?? 'Done', content }, default: error },
   };

@@ -10,6 +10,8 @@
  */
 import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.ts';
 import type { BusEvent } from '../cluster/bus/api.ts';
+import { isKeyRefusal } from '../cluster/rpc/idempotency-key.ts';
+import { retriedByCaller } from '../cluster/rpc/machine/retry-policy.ts';
 import { boolean, duration, fields } from '../config/kinds.ts';
 import { ClusterError } from '../base/errors.ts';
 import { waitMaxMs } from '../base/limits.ts';
@@ -18,7 +20,7 @@ import { Live, liveItems } from '../host/operations/live.ts';
 import { defineOperation } from '../host/operations/operation.ts';
 import type { PermissionHolder } from '../host/operations/operation-request.ts';
 import { describeEvents } from './clients/async-api.ts';
-import { allowCall, takesKeyHeader } from './clients/service-calls.ts';
+import { allowCall } from './clients/service-calls.ts';
 import { toColumns } from './fleet/fleet-day.ts';
 import { figuresOf, pickFigures } from './fleet/fleet-figures.ts';
 import type { ConsoleOperationRequest } from './own-request.ts';
@@ -94,15 +96,16 @@ export const operations = [
       service: required('the service'),
       method: required('the method'),
       node: optional('the node that is called; any by default'),
+      version: optional('the version of the contract that the input is written for; any by default'),
       timeoutMs: optional('time until it fails; 10s by default', duration()),
     }),
     http: 'POST /api/services/{service}/{method}',
+    takesKey: true,
     takesAnyBody: true,
     right: ({ service }, caller) => caller.require('call', service),
     audit: ['node'],
     handleHttp: ({ service, method, ...routing }, request: ConsoleOperationRequest): unknown => {
-      const { node, caller, clock, options, holdItems, body, idempotencyKey, trace } = request;
-      const isKeyed = idempotencyKey !== undefined && takesKeyHeader(node, service);
+      const { node, caller, clock, options, holdItems, body, key, trace } = request;
       const call = allowCall(node, caller, {
         service,
         method,
@@ -111,7 +114,8 @@ export const operations = [
           ...routing,
           holdItems,
           ...(trace && { headers: trace }),
-          ...(isKeyed && { idempotencyKey }),
+          ...(key && { idempotencyKey: key.text }),
+          ...(key?.isOptional === true && { [retriedByCaller]: isKeyRefusal }),
         },
         input: body(),
       });

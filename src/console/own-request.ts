@@ -23,8 +23,6 @@ export interface ConsoleOperationRequest extends OperationRequest {
   readonly schemas: SchemaRounds;
   readonly tokens: ApiTokens;
   readonly operations: readonly Operation[];
-  /** The header `Idempotency-Key`. */
-  readonly idempotencyKey: string | undefined;
   /** Changes the caller's password. Rejects with `unauthorized` unless the old one is correct. */
   readonly changePassword: (old: string, password: string) => Promise<void>;
   /**

@@ -41,16 +41,14 @@ export type { PlainData } from '../io/codec/plain-data-type.ts';
 export { type ClassOptions, registerClass } from '../io/codec/register-class.ts';
 export type { ClientOptions, RpcManager, ServiceRegistration } from '../cluster/rpc/rpc-manager.ts';
 export type { Contexts, HandlerContext, Middleware, RequestContext } from '../cluster/rpc/context-types.ts';
+export type { CustomSelect, RegisterOptions, Select } from '../cluster/rpc/call-fields.ts';
 export type {
   CallAllResult,
   CallContext,
   CallOptions,
   ClientInterceptor,
-  CustomSelect,
   OutgoingCall,
-  RegisterOptions,
   RpcStream,
-  Select,
   ServerInterceptor,
   ServiceClient,
   ServiceHandlers,

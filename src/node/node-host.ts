@@ -35,7 +35,7 @@ import { HandlerDrain } from './handler-drain.ts';
 import { raiseLinkWarnings } from './link-warnings.ts';
 import { TaggedMembers } from './member-tags.ts';
 import type { ResolvedCoreOptions } from './options/core-options.ts';
-import { fallbackToNotice, mismatchToNotice } from './version-notices.ts';
+import { mismatchToNotice } from './version-notices.ts';
 import { watchEndedMembers } from './watch-ended-members.ts';
 import { watchHealth } from './watch-health.ts';
 import { watchOldMembers } from './watch-old-members.ts';
@@ -288,7 +288,6 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseLinkWarnings(parts, healthOf(this));
       const checkOldMembers = watchOldMembers(parts);
-      healthOf(this).addCheck(() => parts.rpc.listVersionFallbacks().map(fallbackToNotice), 'version');
       healthOf(this).addCheck(() => parts.bus.versionMismatches.list().map(mismatchToNotice), 'version');
       // Record refused logins in the audit log, with their entry point, such as RSocket.
       parts.guesses.listen(({ way: entryPoint, ...refused }) => {

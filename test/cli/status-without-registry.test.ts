@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
 import { createProgram } from '../../src/cli/commands.ts';
-import { defineService, call } from '../../src/cluster/rpc/contract.ts';
 import { hostOf } from '../../src/host/host-of.ts';
 import { healthOf } from '../../src/host/node-health.ts';
 import { createNode } from '../../src/node/create-node.ts';
+import { eventually } from '../integration/process-fixture.ts';
 import { KeptTerminal } from './cli-fixture.ts';
 
 describe('scalebus status without a registry', () => {
   it('shows each member with its warnings and notices, and what is still starting @slow', async function status() {
     this.timeout(30_000);
-    const ordersOf = (version: string) => defineService('orders', { version, methods: { place: call() } });
     const hall = createNode({ name: 'hall', port: 0, seeds: [], logger: false });
     await hall.start();
     const shop = createNode({ name: 'shop', port: 0, seeds: [hall.address], logger: false });
@@ -20,14 +19,15 @@ describe('scalebus status without a registry', () => {
     };
     try {
       await shop.start();
-      hall.rpc.register(ordersOf('1.0.0'), { place: () => undefined });
-      await shop.rpc.whenAvailable(ordersOf('1.1.0'));
-      await shop.rpc.client(ordersOf('1.1.0')).place();
+      await eventually('the second member', () => hall.members().length === 2);
+      healthOf(shop).addCheck(() => [
+        { kind: 'notice', subject: 'the till', message: 'It is old.', remedy: 'Replace it.' },
+      ]);
       healthOf(shop).raise({ kind: 'at-risk', subject: 'the inbox', message: 'It is full.', remedy: 'Raise it.' });
       const [plain, checked] = await Promise.all([run(), run('--check')]);
       assert.deepEqual([plain.exitCode, checked.exitCode], [0, 1]);
       assert.match(plain.text, /^hall: .*\nshop: .*\n {2}the inbox at-risk: It is full.\n {4}Raise it.$/m);
-      assert.match(plain.text, /shop: calls of orders 1\.1\.0 to version 1\.0\.0/);
+      assert.match(plain.text, /shop: the till/);
 
       hostOf(shop).startup.add('resources', new Promise(() => undefined));
       const starting = await run();

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type LogFields, silentLogger } from '../../src/base/logger.ts';
 import { bytesToText } from '../../src/base/text.ts';
-import { call, defineService } from '../../src/cluster/rpc/contract.ts';
+import { defineEvent } from '../../src/cluster/bus/define-event.ts';
 import { SimBrokers } from '../testing/scenarios/broker/sim-brokers.ts';
 import { invokeOnNode } from '../../src/host/operations-service/operations-contract.ts';
 import { healthOf, type HealthCheck, healthChecks } from '../../src/host/node-health.ts';
@@ -335,13 +335,11 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
   },
   version: async (see) => {
     const plant = await startOne();
-    const { rpc } = plant.node('a');
-    const older = defineService('shop', { version: '1.0.0', methods: { buy: call() } });
-    const newer = defineService('shop', { version: '1.1.0', methods: { buy: call() } });
-    rpc.register(older, { buy: () => undefined });
-    await plant.settle(rpc.client(newer).buy());
-    await see(plant, /shop 1\.1\.0 to version 1\.0\.0/, 'notice');
-    rpc.register(newer, { buy: () => undefined }, { id: 'newer' });
+    const { bus } = plant.node('a');
+    const subscription = defineEvent('/sold', { version: '1.0.0' }).subscribe(bus, () => undefined);
+    defineEvent('/sold', { version: '1.1.0' }).publish(bus, {}, undefined);
+    await see(plant, /sold 1\.1\.0 at a receiver of version 1\.0\.0/, 'notice');
+    subscription.stop();
     return plant;
   },
   voters: async (see) => {

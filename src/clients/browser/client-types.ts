@@ -46,6 +46,8 @@ export interface BrowserCallOptions {
   readonly signal?: AbortSignal;
   /** Calls only this node. */
   readonly node?: string;
+  /** The version of the contract that the input is written for. `service` sets it. @defaultValue any */
+  readonly version?: string;
   /** A repeated call with this key gets the first response. Not for streams. The cluster needs a registry. */
   readonly idempotencyKey?: string;
 }
@@ -96,7 +98,7 @@ export interface BrowserClient extends Disposable {
   request(
     topic: string,
     value?: unknown,
-    options?: EventOptions & Omit<BrowserCallOptions, 'node' | 'idempotencyKey'>,
+    options?: EventOptions & Omit<BrowserCallOptions, 'node' | 'version' | 'idempotencyKey'>,
   ): Promise<BusEvent>;
   call(service: string, method: string, input?: unknown, options?: BrowserCallOptions): Promise<unknown>;
   /** The service sends no faster than the items are read. Leaving the loop cancels it. */

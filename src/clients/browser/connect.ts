@@ -163,7 +163,7 @@ class Client implements BrowserClient {
     );
 
   readonly call: BrowserClient['call'] = async (service, method, input, options) => {
-    const link = this.#requireLink('call', options, 'node', ...waitNames, 'idempotencyKey');
+    const link = this.#requireLink('call', options, 'node', 'version', ...waitNames, 'idempotencyKey');
     const type = options?.idempotencyKey === undefined ? 'call' : 'keyed-call';
     return requestOnce(link, { type, service, method, input }, options);
   };
@@ -175,10 +175,14 @@ class Client implements BrowserClient {
   }
 
   async *#readMany(request: object, closed: CancelToken, options?: BrowserCallOptions): AsyncGenerator {
-    yield* requestStream(this.#requireLink('stream', options, 'node', ...waitNames), request, closed, options);
+    yield* requestStream(this.#requireLink('stream', options, 'node', 'version', ...waitNames), request, closed, options);
   }
 
-  service<Methods extends ContractMethods>({ name, methods }: ServiceContract<Methods>): BrowserService<Methods> {
+  service<Methods extends ContractMethods>({
+    name,
+    version,
+    methods,
+  }: ServiceContract<Methods>): BrowserService<Methods> {
     const entries = Object.entries(methods).map(
       ([
         method,
@@ -192,8 +196,8 @@ class Client implements BrowserClient {
           raw === true && value !== undefined ? base64ToBytes(String(readField(value, 'base64'))) : value;
         const run = (input: unknown, options?: BrowserCallOptions): unknown =>
           kind === 'stream'
-            ? mapItems(this.stream(name, method, input, options), decodeResult)
-            : this.call(name, method, input, options).then(decodeResult);
+            ? mapItems(this.stream(name, method, input, { ...options, version }), decodeResult)
+            : this.call(name, method, input, { ...options, version }).then(decodeResult);
         return [method, run];
       },
     );

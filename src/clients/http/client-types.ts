@@ -1,4 +1,9 @@
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
+import { keyLengthMax } from '../../cluster/rpc/call-fields.ts';
+import type { ServiceContract } from '../../cluster/rpc/contract.ts';
+import type { Given } from '../../config/field.ts';
+import { text } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
 import type { Duration } from '../../config/units.ts';
 import type { Given } from '../../config/field.ts';
 import type { clientOptions, workOptions } from './client-options.ts';
@@ -74,6 +79,19 @@ export interface ClientTask extends WorkTask {
 /** Options of `work`. */
 export interface WorkOptions extends Given<typeof workOptions> {}
 
+export const clientCallOptions = methodOptions({
+  /** A repeated call with this key gets the response of the first. The cluster needs a registry. */
+  idempotencyKey: text({
+    max: keyLengthMax,
+    // It must reach the console unchanged in an HTTP header.
+    pattern: /^[!#-~](?:[ -~]*[!#-~])?$/,
+    expected: `1 to ${keyLengthMax} ASCII characters, without spaces or quotes around them`,
+  }),
+});
+
+/** Options of `call`. */
+export interface ClientCallOptions extends Given<typeof clientCallOptions> {}
+
 /** The HTTP API of a cluster. It keeps nothing open, so it needs no `close`. Only `work` repeats a request. */
 export interface ClusterClient {
   /**
@@ -105,7 +123,13 @@ export interface ClusterClient {
   jobInfo(job: string | JobContract, id: string): Promise<JobInfo>;
   append(stream: string, value: unknown, options?: Omit<AppendOptions, 'signal'>): Promise<AppendReceipt>;
   publish(topic: string, value: unknown, options?: Pick<PublishOptions, 'key' | 'headers'>): Promise<Receipt>;
-  call(service: string, method: string, input?: unknown): Promise<unknown>;
+  /** With a contract in place of its name, only servers that satisfy its version are called. */
+  call(
+    service: string | ServiceContract,
+    method: string,
+    input?: unknown,
+    options?: ClientCallOptions,
+  ): Promise<unknown>;
   /**
    * Calls the handler for each task, and reports what the handler returns or throws to the node as the task's outcome.
    * It rejects if its first request fails. After that it reconnects, unless the request has `limit` or `wait`.

@@ -32,11 +32,16 @@ export class ConsoleRequests {
     this.#token = token;
   }
 
-  /** Sends a POST, or a GET if `body` is `undefined`, and parses the JSON response. */
-  async request<Result>(path: string, body: string | undefined, limitMs: number = Infinity): Promise<Result> {
+  /** Sends a POST, or a GET if `body` is `undefined`, and parses the JSON response. `key` is an idempotency key. */
+  async request<Result>(
+    path: string,
+    body: string | undefined,
+    limitMs: number = Infinity,
+    key?: string,
+  ): Promise<Result> {
     const signal = AbortSignal.timeout(Math.ceil(Math.min(this.timeoutMs, limitMs)));
     try {
-      return JSON.parse(await (await this.#send(path, body, signal)).text());
+      return JSON.parse(await (await this.#send(path, body, signal, key)).text());
     } catch (cause) {
       throw toFailure(cause, signal);
     }
@@ -46,12 +51,12 @@ export class ConsoleRequests {
    * Like `request`, but repeats it within the timeout while a stopping node refuses it. A load balancer passes the next
    * attempt to another node.
    */
-  async requestAnyNode<Result>(path: string, body: string | undefined): Promise<Result> {
+  async requestAnyNode<Result>(path: string, body: string | undefined, key?: string): Promise<Result> {
     const endMs = this.clock.now() + this.timeoutMs;
     let refusal: unknown;
     for (let retries = 0; ; retries += 1) {
       try {
-        return await this.request(path, body, Math.max(1, endMs - this.clock.now()));
+        return await this.request(path, body, Math.max(1, endMs - this.clock.now()), key);
       } catch (error) {
         if (readField(error, 'code') === 'stopped' && readField(error, 'ran') === false) refusal = error;
         // That node may have closed its port by now.
@@ -94,10 +99,11 @@ export class ConsoleRequests {
     }
   }
 
-  async #send(path: string, body: string | undefined, signal: AbortSignal): Promise<Response> {
+  async #send(path: string, body: string | undefined, signal: AbortSignal, key?: string): Promise<Response> {
     const token = typeof this.#token === 'function' ? await this.#token() : this.#token;
     const headers = {
       'content-type': 'application/json',
+      ...(key !== undefined && { 'idempotency-key': key }),
       ...(token !== undefined && { authorization: `Bearer ${token}` }),
     };
     const response = await fetch(this.#base + path, {

@@ -5,7 +5,7 @@ import { toSentOptions } from './client-options.ts';
 import type { JobStart } from '../../features/jobs/api.ts';
 import type { JobContract } from '../../features/jobs/define-job.ts';
 import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
-import type { ClusterClient, ClusterClientOptions } from './client-types.ts';
+import { clientCallOptions, type ClusterClient, type ClusterClientOptions } from './client-types.ts';
 import { ClientWorker } from './client-worker.ts';
 import { ConsoleRequests, toBody } from './console-requests.ts';
 
@@ -39,13 +39,19 @@ export function createClient(url: string, options: ClusterClientOptions = {}): C
       requests.requestAnyNode(`jobs/info?${new URLSearchParams({ name: toName(job), id }).toString()}`, undefined),
     append: (stream, value, appendOptions) => post(['streams', stream, 'append'], { ...appendOptions, value }),
     publish: (topic, value, publishOptions) => post(['publish'], { ...publishOptions, topic, value }),
-    call: (service, method, input) => post(['services', service, method], input),
+    call: async (service, method, input, callOptions) => {
+      const { idempotencyKey } = clientCallOptions.read('client.call', callOptions);
+      const query = new URLSearchParams({ timeoutMs: String(requests.timeoutMs) });
+      if (typeof service === 'object') query.set('version', service.version);
+      const path = ['services', toName(service), method].map((part) => encodeURIComponent(part)).join('/');
+      return requests.requestAnyNode(`${path}?${query.toString()}`, toBody(input), idempotencyKey);
+    },
     work: async (request, handler, workOptions = {}) => new ClientWorker(requests, request, handler, workOptions).run(),
   };
 }
 
-function toName(job: Job): string {
-  return typeof job === 'object' ? job.name : job;
+function toName(contract: string | { readonly name: string }): string {
+  return typeof contract === 'object' ? contract.name : contract;
 }
 
 /** Sends the batches sequentially, so that the runs stay in order. */

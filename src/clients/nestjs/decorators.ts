@@ -1,7 +1,8 @@
 import { Inject, SetMetadata } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
 import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.ts';
-import type { RegisterOptions, ServiceHandlers } from '../../cluster/rpc/service-types.ts';
+import type { RegisterOptions } from '../../cluster/rpc/call-fields.ts';
+import type { ServiceHandlers } from '../../cluster/rpc/service-types.ts';
 import type { SubscribeOptions } from '../../cluster/bus/api.ts';
 import type { DefinedEvent, EventDefinition } from '../../cluster/bus/define-event.ts';
 

@@ -1,8 +1,8 @@
-import type { CancelToken } from '../../base/cancel.ts';
 import type { OutsiderErrors } from '../../base/outsider-errors.ts';
 import type { ClusterError } from '../../base/errors.ts';
 import type { Unlisten } from '../../base/listeners.ts';
-import type { HeldItems } from '../access/held-items.ts';
+import type { Given } from '../../config/field.ts';
+import type { invokeOptions } from './call-fields.ts';
 import type { retriedByCaller } from './machine/retry-policy.ts';
 
 /** How one method of a contract works: one response, many items, items in both directions, or no response. */
@@ -20,7 +20,7 @@ export interface MethodDescription {
 /** A contract without its types, as nodes exchange it. */
 export interface ServiceDescription {
   readonly name: string;
-  /** Semantic version. Callers can use instances of the same major version. */
+  /** Semantic version. A call goes only to instances in the caret range of its caller's version. */
   readonly version: string;
   readonly methods: Readonly<Record<string, MethodDescription>>;
   /** Hash over name, major version, methods and schemas. */
@@ -35,11 +35,6 @@ export interface ServiceInstance {
   readonly epoch: number;
   readonly id: string;
   readonly tags: Readonly<Record<string, string>>;
-  /**
-   * @internal Set if the instance was registered with `keepAnswersMs`, so that the HTTP header `Idempotency-Key`
-   * applies to its service.
-   */
-  readonly keepsAnswers?: true;
 }
 
 /** An instance was added or removed. */
@@ -61,23 +56,7 @@ export interface RpcApi {
 }
 
 /** Options of a call by name. */
-export interface InvokeOptions {
-  /** Calls only the node of this name. @defaultValue any */
-  readonly node?: string;
-  /**
-   * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. For a stream it is the time
-   * for all items together.
-   * A call inside a handler never gets more time than that handler has left. @defaultValue the node's `rpc.timeout` (10 s); none for a stream
-   */
-  readonly timeoutMs?: number;
-  /** String headers for the handler. */
-  readonly headers?: Readonly<Record<string, string>>;
-  /** A repeated call with this key gets the response of the first. Only for the kind `call`. */
-  readonly idempotencyKey?: string;
-  /** Cancels the call. */
-  readonly cancel?: CancelToken;
+export interface InvokeOptions extends Given<typeof invokeOptions> {
   /** @internal Returns true for the errors that the caller retries itself, so that the call does not retry them too. */
   readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
-  /** @internal Charges the memory of a stream's buffered items to the authenticated client that reads them. */
-  readonly holdItems?: (() => HeldItems | undefined) | undefined;
 }

@@ -4,7 +4,7 @@
  * programs on nodes may set them, never external clients.
  */
 import { ClusterError } from '../../base/errors.ts';
-import { checkObject, findStringMapError, withoutUndefined } from '../../base/option-checks.ts';
+import { findStringMapError, withoutUndefined } from '../../base/option-checks.ts';
 import { utf8Length } from '../../base/text.ts';
 import { isFromOtherCluster } from '../access/system-names.ts';
 import type { ContextOptions } from './context-types.ts';
@@ -48,7 +48,6 @@ function isStringMap(value: unknown): value is StringMap {
 
 /** Merges `added` into `outer`; an `undefined` value removes its key. Throws `invalid-options` or `too-large`. */
 export function mergeMeta(outer: StringMap, added: NonNullable<ContextOptions['meta']>): StringMap {
-  checkObject('meta', 'give an object of strings', added);
   const meta = withoutUndefined({ ...outer, ...added });
   const error = findStringMapError('meta', meta);
   if (error !== undefined) throw error;

@@ -4,6 +4,11 @@
  * cancellation signal.
  */
 import type { Observable } from 'rxjs';
+import { waitMaxMs } from '../../base/limits.ts';
+import type { Given } from '../../config/field.ts';
+import { isRecord } from '../../config/field-errors.ts';
+import { boolean, code, duration } from '../../config/kinds.ts';
+import { methodOptions, signal } from '../../config/method-options.ts';
 
 /** The context of the request that the running code works for. */
 export interface RequestContext {
@@ -33,17 +38,19 @@ export interface HandlerContext extends RequestContext {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** How a context differs from the one around it. */
-export interface ContextOptions {
+export const contextOptions = methodOptions({
   /** Entries to add to the current `meta`; `undefined` removes a name. At most 2 KiB together, as JSON. */
-  readonly meta?: Readonly<Record<string, string | undefined>>;
+  meta: code<Readonly<Record<string, string | undefined>>>('an object of strings', isRecord),
   /** Cancels the calls, requests and calls of objects that are made inside. */
-  readonly signal?: AbortSignal;
-  /** Milliseconds from now until the common deadline of the calls that are made inside. */
-  readonly timeoutMs?: number;
+  signal: signal(),
+  /** Time from now until the common deadline of the calls that are made inside. */
+  timeoutMs: duration({ min: 0, max: waitMaxMs, hasFractions: true }),
   /** Does not inherit the deadline and the cancellation of the outer context. @defaultValue false */
-  readonly detached?: boolean;
-}
+  detached: boolean(),
+});
+
+/** How a context differs from the one around it. */
+export interface ContextOptions extends Given<typeof contextOptions> {}
 
 /** Runs around each handler of the program. `next` runs the handler and returns its result, which may be a promise. */
 export type Middleware = (context: HandlerContext, next: (options?: ContextOptions) => unknown) => unknown;

@@ -1,7 +1,6 @@
 /**
- * Defines and compares contracts. A contract is the name, version and typed methods of a service, which its server and
- * its callers share. A program builds one with `defineService`, from `call`, `stream`, `channel` and `oneWay`. An
- * instance is one registration of a service on one node; `findMismatch` checks whether a caller's contract fits it.
+ * Defines contracts. A contract is the name, version and typed methods of a service, which its server and
+ * its callers share. A program builds one with `defineService`, from `call`, `stream`, `channel` and `oneWay`.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { readField } from '../../base/errors.ts';
@@ -180,7 +179,7 @@ const methodOptionNames: ReadonlySet<string> = new Set<keyof AnyMethod['options'
 
 /** The parts of a contract. */
 export interface ContractParts<Methods extends ContractMethods> {
-  /** Semantic version, such as `1.0.0`. Callers can use instances of the same major version, and prefer those with at least their own. */
+  /** Semantic version, such as `1.0.0`. A call goes only to instances in the caret range of its caller's version. */
   readonly version: string;
   /** The methods by name. `call()`, `stream()`, `channel()` or `oneWay()` makes each of them. */
   readonly methods: Methods;
@@ -229,56 +228,6 @@ export function isRpcName(name: string): boolean {
 /** The major part of a semantic version. */
 export function majorOf(version: string): string {
   return version.slice(0, Math.max(0, version.indexOf('.')));
-}
-
-/** How an instance differs from the contract of a caller. */
-export interface ContractMismatch {
-  readonly why: string;
-  /** True if no method can be called, false if only some cannot. */
-  readonly affectsAllMethods: boolean;
-}
-
-/** Compares an instance with the contract of a caller. An instance may have more methods than the caller knows. */
-export function findMismatch(expected: ServiceDescription, offered: ServiceDescription): ContractMismatch | undefined {
-  if (expected.hash === offered.hash) return undefined;
-  const why = findVersionError(expected, offered);
-  if (why !== undefined) return { why, affectsAllMethods: true };
-  const names = Object.keys(expected.methods);
-  const errors = names.flatMap((name) => findMethodError(expected, offered, name) ?? []);
-  if (errors.length === 0) return undefined;
-  return { why: errors.join('; '), affectsAllMethods: errors.length === names.length };
-}
-
-/** Returns why a caller cannot use one method of an instance, or `undefined` when it can. */
-export function findIncompatibility(
-  expected: ServiceDescription,
-  offered: ServiceDescription,
-  method: string,
-): string | undefined {
-  if (expected.hash === offered.hash) return undefined;
-  return findVersionError(expected, offered) ?? findMethodError(expected, offered, method);
-}
-
-function findVersionError({ version }: ServiceDescription, offered: ServiceDescription): string | undefined {
-  if (majorOf(version) === majorOf(offered.version)) return undefined;
-  return `version ${offered.version} is served, ${version} is expected`;
-}
-
-function findMethodError(
-  expected: ServiceDescription,
-  { methods, version }: ServiceDescription,
-  name: string,
-): string | undefined {
-  const method = expected.methods[name];
-  const offeredMethod = methods[name];
-  if (method === undefined) return undefined;
-  if (offeredMethod === undefined) return `method ${name} is not served by version ${version}`;
-  if (offeredMethod.kind !== method.kind) {
-    return `method ${name} is a ${offeredMethod.kind}, a ${method.kind} is expected`;
-  }
-  return offeredMethod.raw === method.raw
-    ? undefined
-    : `method ${name} is ${offeredMethod.raw ? 'raw' : 'not raw'} there`;
 }
 
 function describeService(name: string, parts: ContractParts<ContractMethods>): ServiceDescription {

@@ -7,8 +7,8 @@ import type { Registration } from './serving/registration.ts';
 /**
  * Format of the rows of the replicated table `services`, in which each node announces its instances (its registrations
  * of services) to the others. The key is `service/instance`, and the value is JSON:
- * `{ v: version, h: hash, m: { method: [kind number, idempotent 0 or 1, raw 0 or 1] }, t: tags, k?: 1 }`. `k` is set if
- * the instance stores responses for idempotency keys.
+ * `{ v: version, h: hash, m: { method: [kind number, idempotent 0 or 1, raw 0 or 1] }, t: tags, k: 1 }`. Only a console of
+ * 0.4.0 reads `k`: without it, that console would ignore the header `Idempotency-Key` for the service.
  */
 
 /** Maximum number of methods that are read from a row. */
@@ -22,13 +22,13 @@ export function toRowKey(service: string, id: string): string {
 }
 
 /** Encodes the row of an instance. */
-export function writeInstance(registration: Pick<Registration, 'contract' | 'tags' | 'keepsAnswers'>): Uint8Array {
+export function writeInstance(registration: Pick<Registration, 'contract' | 'tags'>): Uint8Array {
   const { description } = registration.contract;
   const methods = Object.entries(description.methods).map(
     ([name, { kind, idempotent, raw }]) => [name, [kinds.indexOf(kind), Number(idempotent), Number(raw)]] as const,
   );
   const row = { v: description.version, h: description.hash, m: Object.fromEntries(methods), t: registration.tags };
-  return textToBytes(JSON.stringify(registration.keepsAnswers ? { ...row, k: 1 } : row));
+  return textToBytes(JSON.stringify({ ...row, k: 1 }));
 }
 
 /** Decodes a row of another node. Returns `undefined` if it is malformed or of a later format. */
@@ -41,27 +41,13 @@ export function readInstance(node: NodeId, key: string, value: Uint8Array): Serv
   const methods = readMethods(row['m']);
   if (methods === undefined) return undefined;
   const service: ServiceDescription = { name, version, methods, hash };
-  return {
-    service,
-    node: node.name,
-    epoch: node.epoch,
-    id,
-    tags: readTags(row['t']),
-    ...(row['k'] === 1 && { keepsAnswers: true }),
-  };
+  return { service, node: node.name, epoch: node.epoch, id, tags: readTags(row['t']) };
 }
 
 /** The instance of a registration at this node. */
 export function toInstance(node: NodeId, registration: Registration): ServiceInstance {
-  const { contract, id, tags, keepsAnswers } = registration;
-  return {
-    service: contract.description,
-    node: node.name,
-    epoch: node.epoch,
-    id,
-    tags,
-    ...(keepsAnswers && { keepsAnswers }),
-  };
+  const { contract, id, tags } = registration;
+  return { service: contract.description, node: node.name, epoch: node.epoch, id, tags };
 }
 
 function readMethods(value: unknown): Readonly<Record<string, MethodDescription>> | undefined {

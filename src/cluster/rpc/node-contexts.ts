@@ -1,21 +1,21 @@
 import type { Clock } from '../../base/clock.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { headersBytesMax, headersMax, waitMaxMs } from '../../base/limits.ts';
+import { headersBytesMax, headersMax } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
-import { checkFlag, checkFunction, checkNumber, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { checkFunction } from '../../base/option-checks.ts';
 import { utf8Length } from '../../base/text.ts';
 import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.ts';
 import { isSystemService } from '../access/system-names.ts';
 import type { CallScope, ScopedCall } from './call-scope.ts';
-import { isAbortSignal } from './calling/call-options.ts';
 import { areWellFormed, mergeMeta, emptyStringMap, readMeta, type StringMap, withMeta } from './context-meta.ts';
-import type {
-  ContextOptions,
-  Contexts,
-  HandlerContext,
-  KeepResult,
-  Middleware,
-  RequestContext,
+import {
+  type ContextOptions,
+  contextOptions,
+  type Contexts,
+  type HandlerContext,
+  type KeepResult,
+  type Middleware,
+  type RequestContext,
 } from './context-types.ts';
 import { ObservedContexts } from './observed-contexts.ts';
 import { OpenContext, type WorkLimit } from './open-context.ts';
@@ -169,11 +169,7 @@ export class NodeContexts implements Contexts {
 
   /** Creates a context inside `outer`. It inherits `meta`, and unless it is detached, the deadline and cancellation. */
   #derive(outer: OpenContext | undefined, options: ContextOptions): OpenContext {
-    checkOptionNames(options, optionNames, 'a context');
-    const { meta = emptyStringMap, signal, timeoutMs, detached = false } = options;
-    checkFlag('detached', detached);
-    if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 0, waitMaxMs);
-    if (signal !== undefined && !isAbortSignal(signal)) throw optionError('signal', 'give an AbortSignal', signal);
+    const { meta = emptyStringMap, signal, timeoutMs, detached = false } = contextOptions.read('a context', options);
     const deadlineAt = this.#clock.now() + (timeoutMs ?? Infinity);
     const newLimit: WorkLimit = { signal, remainingMs: () => Math.max(0, deadlineAt - this.#clock.now()) };
     const limits = detached || outer === undefined ? [] : outer.limits;
@@ -196,8 +192,6 @@ function refuseContext(): never {
     'context propagation is disabled on this node: pass the option context to createNode',
   );
 }
-
-const optionNames = new Set<keyof ContextOptions>(['meta', 'signal', 'timeoutMs', 'detached']);
 
 function toHandlerContext(
   { kind, name, method, key, input, headers }: HandlerRun,

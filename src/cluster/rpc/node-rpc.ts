@@ -1,9 +1,10 @@
 import { Observable } from 'rxjs/internal/Observable';
+import { onAbort } from '../../base/abort-listener.ts';
 import type { Clock } from '../../base/clock.ts';
 import { logHandlerBug, thrownToFields } from '../../base/handler-bugs.ts';
 import { OutsiderErrors } from '../../base/outsider-errors.ts';
 import { ClusterError } from '../../base/errors.ts';
-import type { Unlisten } from '../../base/listeners.ts';
+import { Listeners, type Unlisten } from '../../base/listeners.ts';
 import { LiveList } from '../../base/collections/live-list.ts';
 import type { Logger } from '../../base/logger.ts';
 import { checkFunction } from '../../base/option-checks.ts';
@@ -11,7 +12,7 @@ import type { Random } from '../../base/random.ts';
 import { TimerWheel } from '../../base/time/timer-wheel.ts';
 import type { Codec } from '../../io/codec/api.ts';
 import type { Startable } from '../../base/lifecycle.ts';
-import { waitFor } from '../../base/time/waiting.ts';
+import { waitFor, waitUntil } from '../../base/time/waiting.ts';
 import { isSystemService } from '../access/system-names.ts';
 import type { Links } from '../link/api.ts';
 import type { Membership } from '../membership/api.ts';
@@ -20,28 +21,21 @@ import type { InstanceEvent, ServiceInstance } from './api.ts';
 import type { SharedTable, Tables } from '../table/api.ts';
 import { CallScope, isBackgroundService } from './call-scope.ts';
 import type { ActiveCall } from './calling/call-queue.ts';
-import { checkClientOptions, checkContract, checkService, checkWaitOptions } from './calling/call-options.ts';
+import { checkContract, checkService } from './calling/call-options.ts';
 import type { CallingContext, CallRoutes } from './calling/calling-context.ts';
 import { findForwarder } from './calling/forward-call.ts';
 import { LinkRoutes } from './calling/link-routes.ts';
 import { RpcClients } from './calling/rpc-clients.ts';
 import { callAll, invoke, invokeStream } from './calling/untyped-calls.ts';
-import type { VersionFallback } from './calling/version-fallbacks.ts';
 import { waitForInstances } from './calling/wait-for-instances.ts';
-import {
-  type ContractMethods,
-  findMismatch,
-  type MethodInput,
-  type MethodOutput,
-  type ServiceContract,
-} from './contract.ts';
+import type { ContractMethods, MethodInput, MethodOutput, ServiceContract } from './contract.ts';
+import { findMismatch } from './mismatch.ts';
 import type { Middleware } from './context-types.ts';
 import { NodeContexts } from './node-contexts.ts';
 import type { ResponseStore } from './idempotency-key.ts';
 import { InstanceDirectory } from './instance-directory.ts';
 import { toRowKey } from './instance-row.ts';
 import { LinkCodecs } from './link-values.ts';
-import { satisfiesVersion } from './machine/versions.ts';
 import type {
   ClientOptions,
   IncompatibleInstance,
@@ -51,16 +45,16 @@ import type {
   WaitOptions,
 } from './rpc-manager.ts';
 import { RpcMetrics } from './rpc-metrics.ts';
-import { type ResolvedRpcOptions, resolveRpcOptions, type RpcOptions } from './rpc-options.ts';
+import {
+  clientOptions,
+  type ResolvedRpcOptions,
+  resolveRpcOptions,
+  type RpcOptions,
+  waitOptions,
+} from './rpc-options.ts';
 import { ServerErrorLog } from './server-errors.ts';
-import type {
-  CallAllResult,
-  CallContext,
-  CallOptions,
-  RegisterOptions,
-  ServiceClient,
-  ServiceHandlers,
-} from './service-types.ts';
+import { type RegisterOptions, registerOptions } from './call-fields.ts';
+import type { CallAllResult, CallContext, CallOptions, ServiceClient, ServiceHandlers } from './service-types.ts';
 import type { CallDrain } from './serving/call-drain.ts';
 import { createRegistration, type Registration } from './serving/registration.ts';
 import type { LinkAccounts } from './serving/link-accounts.ts';
@@ -110,6 +104,9 @@ export interface NodeRpcDeps {
   readonly logger: Logger;
 }
 
+/** How long a disposal waits until the peers know of it. They confirm within a round trip, unless one has stalled. */
+const withdrawMsMax = 1000;
+
 /**
  * The RPC layer of one node, behind the public `RpcManager`. It wires together three parts: `InstanceDirectory` (which
  * node serves what), `RpcClients` (outgoing calls) and `RpcServer` (incoming calls). `start` subscribes to link and
@@ -146,12 +143,12 @@ export class NodeRpc implements RpcManager, Startable {
   readonly #serving: ServingContext;
   /** The state that all outgoing calls share. `#serving` is its counterpart for incoming calls. */
   readonly #calling: CallingContext;
-  readonly #registrations = new Map<Registration, ServiceContract>();
+  /** Each registration, with the function that stops listening to its signal. */
+  readonly #registrations = new Map<Registration, Unlisten | undefined>();
   readonly #clients: RpcClients;
-  /** Set while `finish` waits. Called when the last served call ends. */
-  #whenIdle: (() => void) | undefined;
-  /** Listener of `drain`, called whenever a served call ends, or `#lingeringHandlerCount` changes. */
-  #onProgress: (() => void) | undefined;
+  /** Notified whenever a served call ends, or `#lingeringHandlerCount` changes. Only stops and disposals listen. */
+  readonly #progress = new Listeners<void>();
+  readonly #listenToProgress = (check: () => void): Unlisten => this.#progress.add(check);
   #unlisten: Unlisten[] = [];
   /** Number of handlers that still run although their call has ended, for example by its deadline. */
   #lingeringHandlerCount = 0;
@@ -185,10 +182,10 @@ export class NodeRpc implements RpcManager, Startable {
       usage: deps.usage,
       inputWindow: this.#options.inputCredit,
       onItemsDropped: (count) => metrics.itemsDropped.add(count),
-      onCallEnded: () => this.#callEnded(),
+      onCallEnded: () => this.#progress.tell(),
       countLate: (change) => {
         this.#lingeringHandlerCount += change;
-        this.#onProgress?.();
+        this.#progress.tell();
       },
       oneWayFailed: ({ service, name: method }, error) => {
         logger.error('the handler of a one-way method has thrown; its caller does not learn it', {
@@ -258,7 +255,8 @@ export class NodeRpc implements RpcManager, Startable {
   ): ServiceRegistration {
     if (this.#stopped) throw new ClusterError('stopped', `${contract.name} cannot be registered: this node stopped`);
     checkContract(contract);
-    const registration = createRegistration(contract, handlers, options, {
+    const resolved = registerOptions.read('rpc.register', options);
+    const registration = createRegistration(contract, handlers, resolved, {
       metrics: this.#metrics,
       tags: this.#deps.tags ?? {},
     });
@@ -266,19 +264,22 @@ export class NodeRpc implements RpcManager, Startable {
       const text = `${contract.name} is registered here already with id ${registration.id}; give another id`;
       throw new ClusterError('invalid-options', text);
     }
-    this.#registrations.set(registration, contract);
-    this.#directory.add(registration);
-    return { id: registration.id, stop: () => this.#unregister(registration) };
-  }
-
-  /** The versions that this node's calls currently go to for lack of a suitable one. */
-  listVersionFallbacks(): readonly VersionFallback[] {
-    return this.#clients.versionFallbacks.list();
+    const stop = (): void => this.#unregister(registration);
+    const { signal } = resolved;
+    this.#registrations.set(registration, signal?.aborted === false ? onAbort(signal, stop) : undefined);
+    if (signal?.aborted === true) stop();
+    else this.#directory.add(registration);
+    let disposal: Promise<void> | undefined;
+    return {
+      id: registration.id,
+      stop,
+      [Symbol.asyncDispose]: () => (disposal ??= this.#dispose(registration)),
+    };
   }
 
   /** The contracts that this node serves, with their schemas. */
   contracts(): readonly ServiceContract[] {
-    return [...new Set(this.#registrations.values())];
+    return [...new Set(this.#registrations.keys().map(({ contract }) => contract))];
   }
 
   client<Methods extends ContractMethods>(
@@ -286,12 +287,12 @@ export class NodeRpc implements RpcManager, Startable {
     options: ClientOptions = {},
   ): ServiceClient<Methods> {
     checkContract(contract);
-    checkClientOptions(options);
+    const resolved = clientOptions.read('rpc.client', options);
     // Start tracking which incoming call the running code belongs to, so that calls from a handler inherit its
     // deadline. Tracking slows down promises, and calls to the built-in background services, such as streams and
     // devices, inherit nothing. So a client of those does not enable it.
     if (!isBackgroundService(contract.description.name)) this.#scope.enableTracking();
-    return this.#clients.client(contract, options);
+    return this.#clients.client(contract, resolved);
   }
 
   async callAll<Methods extends ContractMethods, Name extends keyof Methods & string>(
@@ -339,9 +340,12 @@ export class NodeRpc implements RpcManager, Startable {
 
   async whenAvailable(contract: ServiceContract, options: WaitOptions = {}): Promise<void> {
     checkContract(contract);
-    checkWaitOptions(options);
-    const { instancesMin = 1, timeoutMs = this.#options.timeoutMs } = options;
-    return waitForInstances(this.#clients, { service: contract.description, instancesMin, timeoutMs });
+    const {
+      instancesMin,
+      timeoutMs = this.#options.timeoutMs,
+      signal,
+    } = waitOptions.read('rpc.whenAvailable', options);
+    return waitForInstances(this.#clients, { service: contract.description, instancesMin, timeoutMs, signal });
   }
 
   listenIncompatible(listener: (instance: IncompatibleInstance) => void): Unlisten {
@@ -390,7 +394,7 @@ export class NodeRpc implements RpcManager, Startable {
    * ended.
    */
   drain(onProgress: () => void): CallDrain {
-    this.#onProgress = onProgress;
+    this.#progress.add(onProgress);
     return {
       withdraw: (timeoutMs) => this.#withdrawFromPeers(timeoutMs),
       timeoutMs: this.#options.timeoutMs,
@@ -409,9 +413,8 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   async finish(drainMs: number): Promise<boolean> {
-    if (this.#serving.activeCalls.size === 0) return true;
-    const isIdle = await waitFor(this.#deps.clock, drainMs, (done) => void (this.#whenIdle = done));
-    this.#whenIdle = undefined;
+    const { activeCalls } = this.#serving;
+    const isIdle = await waitUntil(this.#deps.clock, drainMs, () => activeCalls.size === 0, this.#listenToProgress);
     if (!isIdle) this.#endServedCalls('the node stopped before the handler ended');
     return isIdle;
   }
@@ -422,6 +425,7 @@ export class NodeRpc implements RpcManager, Startable {
     this.refuse();
     for (const registration of this.#registrations.keys()) this.#unregister(registration);
     this.#endServedCalls('the node stopped');
+    this.#progress.tell();
     this.#clients.stop(reason);
     const stopped = new ClusterError('stopped', reason);
     for (const call of this.#calling.active.all()) call.abandon(stopped);
@@ -448,12 +452,38 @@ export class NodeRpc implements RpcManager, Startable {
 
   /** Says whether a client of the contract can call at least some methods of an instance. */
   #isUsable({ description }: ServiceContract, { service }: ServiceInstance): boolean {
-    const isStrict = this.#clients.findVersionPolicy(description) === 'refuse';
-    if (isStrict && !satisfiesVersion(service.version, description.version)) return false;
     return findMismatch(description, service)?.affectsAllMethods !== true;
   }
 
+  /**
+   * Withdraws a registration and waits for its handlers. It serves until the peers know, because a one-way call that is
+   * on its way would be lost. A call is awaited until its deadline, and other work for the default timeout.
+   */
+  async #dispose(registration: Registration): Promise<void> {
+    const { clock } = this.#deps;
+    const { state, contract } = registration;
+    if (this.#registrations.has(registration)) {
+      this.#directory.remove(registration);
+      await waitFor(clock, withdrawMsMax, (done) => this.#directory.whenReplicated(done));
+      this.#unregister(registration);
+    }
+    // A local call starts in a microtask.
+    await Promise.resolve();
+    const calls = this.#serving.activeCalls.all().filter((call) => call.registrationState === state);
+    const limitMs = calls.reduce(
+      (ms, call) => (call.deadlineAt === Infinity ? ms : Math.max(ms, call.remainingMs())),
+      this.#options.timeoutMs,
+    );
+    const isIdle = (): boolean => {
+      while (calls.at(-1)?.hasEnded === true) calls.pop();
+      return this.#stopped || (calls.length === 0 && state.lateCount === 0);
+    };
+    if (await waitUntil(clock, limitMs, isIdle, this.#listenToProgress)) return;
+    for (const call of calls) call.refuse(new ClusterError('link-lost', `${contract.name} stopped before its handler`));
+  }
+
   #unregister(registration: Registration): void {
+    this.#registrations.get(registration)?.();
     if (!this.#registrations.delete(registration)) return;
     this.#directory.remove(registration);
     this.#server.remove(registration);
@@ -462,11 +492,6 @@ export class NodeRpc implements RpcManager, Startable {
   /** Fails all calls that this node is serving. */
   #endServedCalls(why: string): void {
     for (const call of this.#serving.activeCalls.all()) call.refuse(new ClusterError('link-lost', why));
-  }
-
-  #callEnded(): void {
-    this.#onProgress?.();
-    if (this.#whenIdle !== undefined && this.#serving.activeCalls.size === 0) this.#whenIdle();
   }
 }
 

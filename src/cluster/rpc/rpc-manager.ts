@@ -1,18 +1,12 @@
 import type { Observable } from 'rxjs';
 import type { Unlisten } from '../../base/listeners.ts';
 import type { ResponseStore } from './idempotency-key.ts';
-import type { RpcOptions } from './rpc-options.ts';
+import type { Given } from '../../config/field.ts';
+import type { clientOptions, waitOptions } from './rpc-options.ts';
 import type { InstanceEvent, InvokeOptions, RpcApi, ServiceInstance } from './api.ts';
 import type { ContractMethods, MethodInput, MethodOutput, ServiceContract } from './contract.ts';
-import type {
-  CallAllResult,
-  CallContext,
-  CallOptions,
-  RegisterOptions,
-  Select,
-  ServiceClient,
-  ServiceHandlers,
-} from './service-types.ts';
+import type { RegisterOptions } from './call-fields.ts';
+import type { CallAllResult, CallContext, CallOptions, ServiceClient, ServiceHandlers } from './service-types.ts';
 
 /** Typed calls across the cluster. */
 export interface RpcManager extends RpcApi {
@@ -54,10 +48,10 @@ export interface RpcManager extends RpcApi {
   instances$(service: ServiceContract | string): Observable<InstanceEvent>;
   /**
    * Resolves when enough instances can be called. Rejects with `deadline-exceeded`, with `incompatible` when there are
-   * only instances of another major version, and with `stopped` when this node stops.
+   * only instances of unsuitable versions, with `cancelled`, and with `stopped` when this node stops.
    */
   whenAvailable(contract: ServiceContract, options?: WaitOptions): Promise<void>;
-  /** Calls the listener for each new instance on which a client of this node cannot call all its methods. */
+  /** Calls the listener for each new instance whose version or methods do not suit a client of this node. */
   listenIncompatible(listener: (instance: IncompatibleInstance) => void): Unlisten;
   /** The call that the running code belongs to, when it runs inside a handler. */
   current(): CallContext | undefined;
@@ -72,37 +66,27 @@ export interface RpcManager extends RpcApi {
 }
 
 /** One registration of this node. */
-export interface ServiceRegistration {
+export interface ServiceRegistration extends AsyncDisposable {
   readonly id: string;
   /** Accepts no new calls. Running ones continue. Calling it twice does nothing. */
   stop(): void;
+  /**
+   * Stops the registration and waits for its running handlers, for `await using`. A call has until its deadline. One
+   * without a deadline, such as a stream, has the node's `rpc.timeout`, and then fails with `link-lost`.
+   */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** Options for all calls of a client. */
-export interface ClientOptions {
-  /** How instances are chosen. @defaultValue the node's */
-  readonly select?: Select;
-  /** Milliseconds until a call fails with `deadline-exceeded`. Streams and channels do not use it. @defaultValue the node's */
-  readonly timeoutMs?: number;
-  /** How failed calls are repeated. @defaultValue the node's */
-  readonly retry?: RpcOptions['retry'];
-}
+export interface ClientOptions extends Given<typeof clientOptions> {}
 
 /** Options of a call by name. */
-export interface RpcInvokeOptions extends InvokeOptions {
-  /** Cancels the call when it is aborted. */
-  readonly signal?: AbortSignal;
-}
+export interface RpcInvokeOptions extends InvokeOptions {}
 
 /** Options of `whenAvailable`. */
-export interface WaitOptions {
-  /** Number of instances to wait for. @defaultValue 1 */
-  readonly instancesMin?: number;
-  /** Milliseconds to wait. @defaultValue the node's timeout of calls */
-  readonly timeoutMs?: number;
-}
+export interface WaitOptions extends Given<typeof waitOptions> {}
 
-/** An instance that does not have all methods of a client of this node. */
+/** An instance whose version or methods do not suit a client of this node. */
 export interface IncompatibleInstance {
   readonly instance: ServiceInstance;
   readonly why: string;

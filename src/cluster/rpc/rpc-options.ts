@@ -1,10 +1,12 @@
 import type { Given, Resolved } from '../../config/field.ts';
-import { boolean, callback, choice, duration, either, fields, list, number } from '../../config/kinds.ts';
+import { waitMaxMs } from '../../base/limits.ts';
+import { boolean, callback, choice, count, duration, fields, having, list, number } from '../../config/kinds.ts';
+import { methodOptions, signal } from '../../config/method-options.ts';
 import { read } from '../../config/read.ts';
 import { breakerDefaults } from './machine/breaker.ts';
 import { retryDefaults, type RetryOptions } from './machine/retry-policy.ts';
-import { strategies } from './machine/balance.ts';
-import type { ClientInterceptor, Select, ServerInterceptor } from './service-types.ts';
+import { selectField, timeoutField } from './call-fields.ts';
+import type { ClientInterceptor, ServerInterceptor } from './service-types.ts';
 
 // `Infinity` would remove a limit, and an infinite time cannot be sent to a peer.
 const fromZero = { min: 0, max: Number.MAX_SAFE_INTEGER };
@@ -12,7 +14,7 @@ const fromOne = { min: 1, max: Number.MAX_SAFE_INTEGER };
 const pauseRange = { min: 0, hasFractions: true };
 
 /** How failed calls are repeated. It has no defaults, because a client takes those of its node. */
-export const callRetryField = fields({
+const callRetryField = fields({
   /**
    * Number of attempts, including the first. 1 disables retries. If it is set, a call is also retried while no instance
    * exists, so that it can wait for one to restart.
@@ -51,19 +53,9 @@ export const rpcFields = fields({
    */
   timeoutMs: duration({ defaultValue: '10s', hasFractions: true }),
   /** How the instance for a call is chosen. */
-  select: either(
-    [
-      choice(strategies.filter((name) => name !== 'rendezvous')),
-      choice(['rendezvous'], { isOld: true }),
-      callback<Exclude<Select, string>>(),
-    ],
-    { defaultValue: 'local-first' },
-  ),
-  /**
-   * Fails a call with `incompatible` if no instance has at least the version of the caller's contract. Otherwise such
-   * a call goes to an older instance, which may drop its new fields, and the node logs a warning.
-   */
-  strictVersions: boolean({ defaultValue: false }),
+  select: having(selectField, { defaultValue: 'local-first' }),
+  /** Calls are always strict about versions. */
+  strictVersions: choice([true], { isOld: true }),
   /** Sends the stack traces of handlers to callers, RSocket clients included, and shows unexpected errors to clients and edges. @defaultValue `exposeStacks` of the node */
   exposeStacks: boolean(),
   /** Refuses inputs, responses and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node enables it. @defaultValue false */
@@ -97,6 +89,27 @@ export const rpcFields = fields({
   /** Functions that run around each call that this node makes; the first is the outermost. */
   clientInterceptors: list(callback<ClientInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
 });
+
+export const clientOptions = methodOptions({
+  /** How instances are chosen. @defaultValue the node's */
+  select: selectField,
+  /** Time until a call fails with `deadline-exceeded`. Streams and channels do not use it. @defaultValue the node's */
+  timeoutMs: timeoutField,
+  /** How failed calls are repeated. @defaultValue the node's */
+  retry: callRetryField,
+});
+
+export const waitOptions = methodOptions({
+  /** Number of instances to wait for. */
+  instancesMin: count({ defaultValue: 1 }),
+  /** How long to wait. @defaultValue the node's timeout of calls */
+  timeoutMs: duration({ min: 0, max: waitMaxMs, hasFractions: true }),
+  /** Ends the wait with `cancelled` when it is aborted. */
+  signal: signal(),
+});
+
+/** The checked options of a client. */
+export type ResolvedClientOptions = Resolved<typeof clientOptions>;
 
 /** Options for the calls of a node. */
 export interface RpcOptions extends Given<typeof rpcFields> {}

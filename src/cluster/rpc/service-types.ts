@@ -1,7 +1,8 @@
 import type { Observable } from 'rxjs';
 import type { ClusterError } from '../../base/errors.ts';
 import type { MethodKind } from './api.ts';
-import type { Strategy, Candidate } from './machine/balance.ts';
+import type { Given, Resolved } from '../../config/field.ts';
+import type { callOptions, streamOptions } from './call-fields.ts';
 import type { CreditSource } from './credit-source.ts';
 import type { retriedByCaller } from './machine/retry-policy.ts';
 import type { LossySource } from './sources.ts';
@@ -85,86 +86,29 @@ export type ServiceClient<Methods extends ContractMethods> = {
   readonly [Name in keyof Methods]: Caller<Methods[Name]>;
 };
 
-/** One instance that can be called, as a custom `select` function sees it. */
-export interface SelectCandidate extends Candidate {
-  readonly instanceId: string;
-  readonly tags: Readonly<Record<string, string>>;
-}
-
-/** Chooses one of the candidates, of which there is at least one. `undefined` means none of them: the call fails. */
-export type CustomSelect = (candidates: readonly SelectCandidate[]) => SelectCandidate | undefined;
-
-/** How the instance for a call is chosen: by a built-in strategy or by a function. */
-export type Select = Strategy | CustomSelect;
-
 /**
  * Key of an internal call option, for a handler that only forwards the call that it serves. The new call keeps the
  * header with the caller's request context (`meta`), and inherits no deadline.
  */
 export const passedOn: unique symbol = Symbol('passedOn');
 
-/** Options of one call. A retry reads them again, so do not change them until the call has ended. */
-export interface CallOptions {
-  /**
-   * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. A call inside a handler
-   * never gets more time
-   * than that handler has left. @defaultValue the client's; none for a stream or a channel
-   */
-  readonly timeoutMs?: number;
-  /** Cancels the call when it is aborted. One signal may serve any number of calls. */
-  readonly signal?: AbortSignal;
-  /** String headers for the handler (`context.headers`). At most 64, and 8 KiB together. */
-  readonly headers?: Readonly<Record<string, string>>;
-  /**
-   * A repeated call with this key gets the response of the first, and the handler does not run again. 1 to 255
-   * characters, only for the kind `call`. The cluster needs a registry.
-   */
-  readonly idempotencyKey?: string;
-  /** How the instance is chosen. @defaultValue the client's */
-  readonly select?: Select;
-  /** For `select: 'by-key'`: calls with the same key go to the same node. */
-  readonly key?: string;
-  /** Calls only the node of this name. */
-  readonly node?: string;
-  /** Calls only instances with this id. */
-  readonly instanceId?: string;
-  /** Calls only instances that have all of these tags. */
-  readonly tags?: Readonly<Record<string, string>>;
+/** The options that only our own code gives a call. */
+interface InternalCallOptions {
   /** @internal Marks a call that a handler only forwards. */
   readonly [passedOn]?: true;
   /** @internal Returns true for the errors that the caller retries itself, so that the call does not retry them too. */
   readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
 }
 
-/** Options of a call with many items. */
-export interface StreamOptions extends Omit<CallOptions, 'idempotencyKey'> {
-  /**
-   * Items that the other side may send before this side has read them. More is faster over long distances and takes
-   * more memory.
-   * @defaultValue 64
-   */
-  readonly credit?: number;
-}
+/** Options of one call. A retry may read them again, so do not change them until the call has ended. */
+export interface CallOptions extends Given<typeof callOptions>, InternalCallOptions {}
 
-/** Options of `register`. */
-export interface RegisterOptions {
-  /** Name of this instance. Needed when one node serves the same contract twice. @defaultValue 'default' */
-  readonly id?: string;
-  /** Labels that callers can select by, such as `{ zone: 'north' }`; at most 64. @defaultValue none */
-  readonly tags?: Readonly<Record<string, string>>;
-  /**
-   * How long the response to a call with an `idempotencyKey` is stored, from a second to 30 days. The HTTP header
-   * `Idempotency-Key` applies only to a service that sets this. @defaultValue 24 hours
-   */
-  readonly keepAnswersMs?: number;
-  /**
-   * Returns the scope of a call's idempotency key, such as its user. If it returns no string, a retry needs the same
-   * headers and the same `meta`, the strings of its request context.
-   */
-  readonly keyScope?: (
-    call: Readonly<Record<'meta' | 'headers', Readonly<Record<string, string>>>>,
-  ) => string | undefined;
-}
+/** Options of a call with many items. */
+export interface StreamOptions extends Given<typeof streamOptions>, InternalCallOptions {}
+
+/** The checked options of a call of any kind. */
+export interface ResolvedCallOptions
+  extends Resolved<typeof callOptions>, Resolved<typeof streamOptions>, InternalCallOptions {}
 
 /** A call before it is sent, as client interceptors see it. */
 export interface OutgoingCall {
@@ -172,6 +116,7 @@ export interface OutgoingCall {
   readonly method: string;
   readonly kind: MethodKind;
   readonly input: unknown;
+  /** The caller's timeout is always in `timeoutMs`. */
   readonly options: StreamOptions & CallOptions;
 }
 

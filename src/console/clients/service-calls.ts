@@ -6,6 +6,7 @@ import { base64ToBytes } from '../../base/base64.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import type { InvokeOptions } from '../../cluster/rpc/api.ts';
+import { keyRefusal } from '../../cluster/rpc/idempotency-key.ts';
 import type { Caller } from '../../node/logins/caller.ts';
 import type { ConsoleNode } from '../console-node.ts';
 
@@ -30,7 +31,7 @@ export interface AllowedCall {
 
 /**
  * Checks the caller's permission, and passes its name to the handler in the header `scalebus-user`. Throws
- * `unauthorized` or `invalid-value`.
+ * `unauthorized`, `invalid-options` or `invalid-value`.
  */
 export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCall): AllowedCall {
   const { service, method } = call;
@@ -40,6 +41,9 @@ export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCal
     .map((one) => one.service.methods[method])
     .find((one) => one !== undefined);
   const input = description?.raw === true ? toBytes(call.input) : call.input;
+  if (description?.kind === 'stream' && call.options.idempotencyKey !== undefined) {
+    throw keyRefusal('invalid-options', `${service}.${method} is a stream, which takes no idempotency key`);
+  }
   const options = { ...call.options, headers: { ...call.options.headers, 'scalebus-user': caller.name } };
   return {
     isStream: description?.kind === 'stream',
@@ -52,14 +56,6 @@ export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCal
       }
     },
   };
-}
-
-/**
- * Checks whether the service has opted in to the `Idempotency-Key` header. Other services ignore the header, because
- * HTTP clients may send it for their own reasons.
- */
-export function takesKeyHeader({ rpc }: ConsoleNode, service: string): boolean {
-  return rpc.instances(service).some(({ keepsAnswers }) => keepsAnswers === true);
 }
 
 function toBytes(input: unknown): Uint8Array {

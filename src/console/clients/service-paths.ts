@@ -3,7 +3,6 @@ import type { Caller } from '../../node/logins/caller.ts';
 import type { NodeResponses } from '../../host/operations/call-nodes.ts';
 import type { ConsoleNode } from '../console-node.ts';
 import { addSchema, type ErrorSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.ts';
-import { takesKeyHeader } from './service-calls.ts';
 
 /** A part of an OpenAPI document. */
 export interface ServicePaths {
@@ -34,7 +33,6 @@ export function describeServices(
   const schemas: Record<string, unknown> = {};
   const usedNames = new Set<string>();
   for (const { name, version, methods } of services) {
-    const takesKey = takesKeyHeader(node, name);
     for (const [method, description] of Object.entries(methods).filter(([, { kind }]) => kind !== 'channel')) {
       const operationId = takeName(usedNames, `call ${name} ${method}`);
       const reportedSchemas = methodSchemas.get(`${name} ${version} ${method}`);
@@ -50,7 +48,7 @@ export function describeServices(
       }));
       const head = { operationId, tags: [name], summary: `${method} of ${name} ${version}` };
       paths[`/api/services/${name}/${method}`] = {
-        post: { ...head, ...describeMethod({ ...description, takesKey }, input, output, errors) },
+        post: { ...head, ...describeMethod({ ...description, version }, input, output, errors) },
       };
     }
   }
@@ -66,7 +64,7 @@ function newestOf(services: readonly ServiceDescription[]): Iterable<ServiceDesc
 }
 
 function describeMethod(
-  { kind, idempotent, takesKey }: MethodDescription & { readonly takesKey: boolean },
+  { kind, idempotent, version }: MethodDescription & { readonly version: string },
   input: object,
   output: object,
   errors: readonly ErrorSchema[],
@@ -93,7 +91,13 @@ function describeMethod(
         description: 'timeout in milliseconds',
         schema: { type: 'integer', minimum: 1 },
       },
-      ...(kind === 'call' && takesKey ? [keyParameter] : []),
+      {
+        name: 'version',
+        in: 'query',
+        description: 'the version of the contract that the input is written for; an older server is not called',
+        schema: { type: 'string', default: version },
+      },
+      ...(kind === 'call' ? [keyParameter] : []),
     ],
     requestBody: { content: jsonOf(input) },
     responses: { 200: successResponse, ...describeFailures(kind, errors) },
@@ -122,10 +126,11 @@ function jsonOf(schema: object): object {
   return { 'application/json': { schema } };
 }
 
-const keyParameter = {
+/** The header `Idempotency-Key` in OpenAPI. */
+export const keyParameter: object = {
   name: 'Idempotency-Key',
   in: 'header',
-  description: 'a retry with this key gets the first response; the cluster needs a registry',
+  description: 'a retry with this key does not run again; for a service, the cluster needs a registry',
   schema: { type: 'string', minLength: 1, maxLength: 255 },
 };
 

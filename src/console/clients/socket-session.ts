@@ -200,6 +200,7 @@ export class SocketSession {
   #authorizeCall(frame: SocketFrame, { end }: Operation): AllowedCall {
     const options = withoutUndefined({
       node: frame.findString('node'),
+      version: frame.findString('version'),
       timeoutMs: frame.findCount('timeoutMs'),
       idempotencyKey: frame.findString('idempotencyKey'),
       headers: readTrace(frame),

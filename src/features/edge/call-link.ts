@@ -1,4 +1,5 @@
 import { isEdgeInstance } from '../../cluster/rpc/edge-instance.ts';
+import { satisfiesVersion } from '../../cluster/rpc/machine/versions.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import type { RpcApi, ServiceDescription } from '../../cluster/rpc/api.ts';
 import type { CallMessage } from './call-message.ts';
@@ -100,13 +101,17 @@ export class CallLink {
 
   /**
    * Sends the list of services that the other side may call, if it has changed. Services that come from an edge link
-   * are not passed on.
+   * are not passed on. Of two compatible versions, the newer one is offered, because it serves the callers of both.
    */
   #sendServiceList(): void {
     const services = new Map<string, ServiceDescription>();
     for (const instance of this.#parts.rpc.instances()) {
       const { service } = instance;
-      if (!isEdgeInstance(instance) && this.#mayCross('call', service.name)) services.set(service.name, service);
+      if (isEdgeInstance(instance) || !this.#mayCross('call', service.name)) continue;
+      const offered = services.get(service.name)?.version ?? service.version;
+      if (offered === service.version || !satisfiesVersion(offered, service.version)) {
+        services.set(service.name, service);
+      }
     }
     const list = [...services.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
     const text = JSON.stringify(list);

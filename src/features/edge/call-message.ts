@@ -26,6 +26,8 @@ export interface CallRequest {
   readonly id: number;
   readonly service: string;
   readonly method: string;
+  /** The version that the other side has offered, and that the caller relies on. A side of 0.4.0 sends none. */
+  readonly version?: string;
   readonly input: unknown;
   readonly headers: Readonly<Record<string, string>>;
   readonly timeoutMs: number;

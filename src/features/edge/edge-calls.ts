@@ -93,7 +93,7 @@ function registerService(
     const definition = toDefinition(description);
     if (definition === undefined) continue;
     methods[method] = definition;
-    const toCall = (input: unknown, context: CallContext): EdgeCall => toEdgeCall(edge, input, context);
+    const toCall = (input: unknown, context: CallContext): EdgeCall => toEdgeCall(edge, service, input, context);
     handlers[method] =
       description.kind === 'stream'
         ? (input, context) => calls.stream(toCall(input, context))
@@ -115,13 +115,14 @@ function toDefinition({ kind, idempotent, raw }: MethodDescription): ForwardedMe
  * Converts a local call for the other side. A header lists the edges whose links the call has crossed, so that it
  * cannot loop.
  */
-function toEdgeCall(edge: string, input: unknown, context: CallContext): EdgeCall {
+function toEdgeCall(edge: string, { version }: ServiceDescription, input: unknown, context: CallContext): EdgeCall {
   const { service, method, headers } = context;
   const crossed = headers[viaHeader]?.split(' ') ?? [];
   if (crossed.includes(edge)) throw new ClusterError('no-responders', `nobody serves ${service} on this side`);
   return {
     service,
     method,
+    version,
     input,
     headers: { ...headers, [viaHeader]: [...crossed, edge].join(' ') },
     timeoutMs: context.remainingMs(),

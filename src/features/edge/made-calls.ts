@@ -5,7 +5,10 @@ import type { CallMessage, CallRequest } from './call-message.ts';
 import { refusalToError } from './refusal.ts';
 
 /** A call to a service on the other side. */
-export interface EdgeCall extends Pick<CallRequest, 'service' | 'method' | 'input' | 'headers' | 'timeoutMs'> {
+export interface EdgeCall extends Pick<
+  CallRequest,
+  'service' | 'method' | 'version' | 'input' | 'headers' | 'timeoutMs'
+> {
   readonly cancel: CancelToken;
 }
 

@@ -90,12 +90,13 @@ export class ServedCalls {
   }
 
   async #run(request: CallRequest, running: RunningCall): Promise<void> {
-    const { id, service, method, input, headers, timeoutMs, credit } = request;
+    const { id, service, method, version, input, headers, timeoutMs, credit } = request;
     const { rpc, send, isForEdge, edge, quotas } = this.#parts;
     const options = {
       headers: isForEdge ? withEdge(withoutSystemHeaders(headers, 'edge'), edge) : headers,
       holdItems: quotas?.holdItems,
       timeoutMs,
+      ...(version !== undefined && { version }),
       cancel: running.cancel,
     };
     if (credit === 0) {

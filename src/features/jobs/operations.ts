@@ -8,6 +8,8 @@ import { positiveInteger, flag, instant, optional, required, toggle } from '../.
 import { defineOperation } from '../../host/operations/operation.ts';
 import type { OperationRequest } from '../../host/operations/operation-request.ts';
 import { eachPage, page } from '../../host/operations/paging.ts';
+import { checkSameInput } from '../../host/operations/request-key.ts';
+import { keyRefusal } from '../../cluster/rpc/idempotency-key.ts';
 import { defineWire, type Wire } from '../../host/operations/wire.ts';
 import type { JobInfo, JobPage } from './api.ts';
 import { checkCounted } from './check-counted.ts';
@@ -148,6 +150,8 @@ export const operations = [
     wire: wires.start,
     toMethodInput: withTime,
     http: 'POST /api/jobs/start',
+    takesKey: true,
+    handleHttp: (input, request) => request.invoke(wires.start, withTime(checkRepeatable(input, request))),
     recorded: { isFrequent: true },
     cli: {
       usage: 'job start <name> <id> [input]',
@@ -164,6 +168,15 @@ export const operations = [
     wire: wires.add,
     toMethodInput: withTime,
     http: 'POST /api/jobs/add',
+    takesKey: true,
+    handleHttp: async (input, { invoke, key }) => {
+      if (key === undefined) return invoke(wires.add, withTime(input));
+      const { isNew, ...started } = await invoke(wires.start, withTime({ ...input, id: key.id }));
+      const first = isNew ? undefined : await invoke(wires.info, { name: input.name, id: key.id });
+      // A run that is done no longer has its input.
+      if (first?.input !== undefined) checkSameInput(first.input, input.input);
+      return { ...started, id: key.id };
+    },
     recorded: { isFrequent: true },
     cli: {
       usage: 'job add <name> [input]',
@@ -183,6 +196,9 @@ export const operations = [
     wire: wires.startMany,
     toMethodInput: (input) => ({ name: input.name, runs: input.runs.map(withTime) }),
     http: 'POST /api/jobs/start-many',
+    takesKey: true,
+    handleHttp: ({ name: job, runs }, request) =>
+      request.invoke(wires.startMany, { name: job, runs: runs.map((one) => withTime(checkRepeatable(one, request))) }),
     recorded: { isFrequent: true },
   }),
   defineOperation({
@@ -303,4 +319,10 @@ function withTime<Input extends { readonly at?: string | number }>({
   const atMs = /^\d{4}-\d\d-\d\d/.test(at) ? (findTimeMs(at) ?? textToTime(at)) : undefined;
   if (atMs === undefined) throw optionError('at', 'give a date such as 2030-01-31T08:00:00Z', at);
   return { ...rest, atMs };
+}
+
+/** The id of a run makes a repeated start harmless, as an idempotency key demands, unless the id may be reused. */
+function checkRepeatable<Run extends { readonly reuseId?: boolean }>(start: Run, { key }: OperationRequest): Run {
+  if (key === undefined || start.reuseId !== true) return start;
+  throw keyRefusal('invalid-options', 'a start with reuseId cannot honour the header Idempotency-Key');
 }

@@ -12,6 +12,7 @@ import type { Usage } from '../../cluster/access/usage.ts';
 import type { BusApi } from '../../cluster/bus/api.ts';
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.ts';
 import type { Clock } from '../../base/clock.ts';
+import type { RequestKey } from './request-key.ts';
 import type { Wire, WireInput, WireOutput } from './wire.ts';
 
 /** The originator of a request: a console user or a shell user. */
@@ -74,6 +75,8 @@ export interface OperationRequest {
    * Calls the method of a built-in RPC service that `wire` describes. It applies `options()`, and passes `trace` on.
    */
   readonly invoke: <W extends Wire>(wire: W, input: WireInput<W>, defaults?: InvokeOptions) => Promise<WireOutput<W>>;
+  /** The idempotency key of the request. Only an operation with `takesKey` gets one. */
+  readonly key?: RequestKey | undefined;
   /** The body as a value, for an operation with `takesAnyBody`. */
   readonly body: () => unknown;
 }

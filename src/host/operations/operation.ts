@@ -76,6 +76,8 @@ interface OperationInfo {
   readonly events?: string;
   /** The inputs are query parameters, and the body is an arbitrary value. */
   readonly takesAnyBody?: true;
+  /** The handler honours `key` of its request, or throws a `keyRefusal`. Any other POST refuses an idempotency key. */
+  readonly takesKey?: true;
   /** Rejects query parameters that would be ignored. Endpoints that were released without this keep ignoring them. */
   readonly hasStrictQuery?: true;
   /** The hand-written commands that do the same, for the reference. */

@@ -37,12 +37,13 @@ import {
   uncheckedFields,
   nonNegativeInteger,
 } from '../../host/operations/inputs.ts';
-import type { PermissionHolder } from '../../host/operations/operation-request.ts';
+import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.ts';
+import { checkSameInput } from '../../host/operations/request-key.ts';
 import { isFileStream, createFileStreamRefusal, withoutSystemHeaders } from '../../cluster/access/system-names.ts';
 import { defineOperation } from '../../host/operations/operation.ts';
 import { countRows, limit, takeHeavyRows } from '../../host/operations/paging.ts';
 import { wiresOf } from '../../host/operations/wire.ts';
-import type { StreamDefinition, StreamSource } from './api.ts';
+import type { AppendReceipt, StreamDefinition, StreamSource } from './api.ts';
 import { consumerToLine, itemToLine, ofPartition, streamToLine, streamToLines } from './commands/stream-lines.ts';
 import { sequenceError } from './partitions/partition-sums.ts';
 import { type AppendRequest, type ConsumerReset, listIn, streamAccessContract } from './stream-access.ts';
@@ -210,8 +211,8 @@ export const operations = [
     http: 'POST /api/streams/{stream}/append',
     audit: ['topic'],
     recorded: { isFrequent: true },
-    handleHttp: (input, { invoke, caller, trace }) =>
-      invoke(wires.append, checkAppend(withTrace(input, trace), caller)),
+    takesKey: true,
+    handleHttp: (input, request) => appendOnce(checkAppend(withTrace(input, request.trace), request.caller), request),
     relay: (input, { call, caller }) => call(checkAppend(input, caller)),
     cli: {
       usage: 'stream append <stream> [value]',
@@ -308,6 +309,24 @@ function rejectFileStreams<Input>(input: Input): Input {
 }
 
 /** Checks that the caller may publish on the topic, and drops the headers that only the system may set. */
+/** Appends with the request's idempotency key as the id, unless the record has its own. */
+async function appendOnce(
+  input: AppendRequest,
+  { invoke, key, node, options }: OperationRequest,
+): Promise<AppendReceipt> {
+  if (key === undefined || input.id !== undefined) return invoke(wires.append, input);
+  const receipt = await invoke(wires.append, { ...input, id: key.id });
+  const { sequence, partition, repeated } = receipt;
+  if (!repeated) return receipt;
+  const query = { stream: input.stream, from: { sequence }, untilNow: true, ...withoutUndefined({ partition }) };
+  for await (const item of follow(node.rpc, wires.read, query, { timeoutMs: 10_000, ...options() })) {
+    // The retention may have removed the first record.
+    if ('event' in item && item.event.sequence === sequence) checkSameInput(item.event.value, input.value);
+    break;
+  }
+  return receipt;
+}
+
 function checkAppend({ headers, ...input }: AppendRequest, caller: PermissionHolder): AppendRequest {
   if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
   return { ...rejectFileStreams(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };

@@ -56,6 +56,20 @@ describe('calls between an edge and its hub', () => {
     await pair.stop();
   });
 
+  it('reach no older server on the other side, whichever version was registered last', async () => {
+    const pair = new EdgePair(74, { account: { call: ['prices'] } });
+    await pair.start();
+    const [hub, edge] = [pair.cluster.node('hub').rpc, pair.cluster.node('edge').rpc];
+    const newer = defineService('prices', { version: '1.1.0', methods: prices.methods });
+    hub.register(prices, { find: () => 0 }, { id: 'first' });
+    hub.register(newer, { find: () => 1 }, { id: 'newer' });
+    hub.register(prices, { find: () => 0 }, { id: 'last' });
+    await pair.cluster.pass(1000);
+    const calls = Array.from({ length: 20 }, () => edge.client(newer).find('oil'));
+    assert.deepEqual(new Set(await pair.settle(Promise.all(calls))), new Set([1]));
+    await pair.stop();
+  });
+
   it('give the edge only the log id of an unexpected error at the hub', async () => {
     const pair = new EdgePair(72, { account: { call: ['prices'], request: ['/price'] } });
     await pair.start();

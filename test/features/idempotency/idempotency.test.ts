@@ -203,14 +203,6 @@ describe('a call with an idempotency key', () => {
     assert.equal(signals[0]?.reason.code, 'stopped');
   });
 
-  it('advertises to other nodes which instances store responses', async () => {
-    await start();
-    const { rpc } = cluster.node('home');
-    rpc.register(till, { pay: handle, set: handle, note: handle });
-    const asking = rpc.instances(till).flatMap(({ node, keepsAnswers }) => (keepsAnswers === true ? node : []));
-    assert.deepEqual(asking.toSorted(), ['a', 'b']);
-  });
-
   it('is not served from a cache of the caller', async () => {
     await start({ ...home, rpc: { clientInterceptors: [cacheCalls({ methods: ['till/pay'], ttlMs: 60_000 })] } });
     assert.deepEqual([await pay('a'), await pay('a', { idempotencyKey: 'other' })], [1, 2]);

@@ -8,7 +8,7 @@ import { WorkerSite } from './worker-site.ts';
 
 const group = { group: 'own', topics: ['/own/{id}'] };
 const service = { service: 'shop', version: '1.0.0', methods: ['price'], oneWay: ['note'] };
-const shop = defineService('shop', { version: '1.2.0', methods: { note: oneWay<number>() } });
+const shop = defineService('shop', { version: '1.0.0', methods: { note: oneWay<number>() } });
 const upTo = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
 describe('the queued tasks of a worker that leaves', function suite() {

@@ -347,7 +347,7 @@ describe('workers over HTTP', function suite() {
   describe('of a service', () => {
     const service = { service: 'shop', version: '1.0.0', methods: ['price'], oneWay: ['note'] };
     const methods = { price: call<string, number>(), note: oneWay<string>() };
-    const client = () => site.node('a').rpc.client(defineService('shop', { version: '1.2.0', methods }));
+    const client = () => site.node('a').rpc.client(defineService('shop', { version: '1.0.0', methods }));
 
     it('respond to a typed client with results and defined errors', async () => {
       const worker = await site.take(service);

@@ -6,6 +6,7 @@ import { type } from 'arktype';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
 import { type BrowserClient, type BrowserOptions, connect, defineError } from '../../../src/clients/browser/index.ts';
+import { createClient } from '../../../src/clients/http/index.ts';
 import {
   call,
   channel,
@@ -206,13 +207,38 @@ describe('clients without Node', () => {
     match(await (await post('shop/count', -1)).text(), /^event: failed\ndata: .*below 0/);
   });
 
+  it('get no call with a key from a cluster without a registry, unless the key is optional', async () => {
+    const price = (more: object) =>
+      fetch(`${url}api/services/shop/price`, {
+        method: 'POST',
+        headers: { ...headers, ...more },
+        body: '{"item":"tea"}',
+      });
+    const refused = await price({ 'idempotency-key': 'a' });
+    equal(refused.status, 503);
+    match(await refused.text(), /give the cluster a registry/);
+    equal((await price({ 'idempotency-key': 'a', 'scalebus-idempotency': 'optional' })).status, 200);
+  });
+
+  it('do not reach a server that is older than their contract', async () => {
+    const newer = defineService('shop', { version: '1.1.0', methods: { ...shop.methods, added: call() } });
+    const incompatible = { code: 'incompatible', message: /deploy the server before its callers/ };
+    const service = (await join()).service(newer);
+    await rejects(service.price({ item: 'tea' }), incompatible);
+    await rejects(service.added(), incompatible);
+    await rejects(Array.fromAsync(service.count(1)), incompatible);
+    await rejects(createClient(url, { token: 'good' }).call(newer, 'price', { item: 'tea' }), incompatible);
+    equal((await post('shop/price?version=1.0.0', { item: 'tea' })).status, 200);
+    equal((await post('shop/price?version=next', { item: 'tea' })).status, 400);
+  });
+
   it('repeat a call with an idempotency key, which is scoped to each login', async () => {
     const accounts = { ann: { key: ann.password, call: ['till'] } };
     const node = createNode({ port: 0, seeds: [], logger: false, registry: true, accounts });
     await node.start();
     let runs = 0;
     const till = defineService('till', { version: '1.0.0', methods: { pay: call<number, number>() } });
-    const plain = node.rpc.register(till, { pay: () => 0 }, { id: 'plain' });
+    node.rpc.register(till, { pay: () => ++runs });
     const opened = await openConsole(node);
     const pay = (key: string, body: string) =>
       fetch(`${opened.url}api/services/till/pay`, {
@@ -223,17 +249,14 @@ describe('clients without Node', () => {
     try {
       const isListed = async () =>
         (await (await fetch(`${opened.url}api/openapi.json`, { headers })).text()).includes('Idempotency-Key');
-      // A service that has not asked for the header ignores it.
-      for (const body of ['5', '6']) for (const key of ['a', '']) equal((await pay(key, body)).status, 200);
-      equal(await isListed(), false);
-      plain.stop();
-      node.rpc.register(till, { pay: () => ++runs }, { keepAnswersMs: 60_000 });
       equal(await isListed(), true);
       deepEqual([await (await pay('a', '5')).json(), await (await pay('"a"', '5')).json()], [1, 1]);
       equal((await pay('a', '6')).status, 400);
       const [ofBob, ofAnn] = [await join({ token: 'good' }, [opened.url]), await join(ann, [opened.url])];
       equal(await ofBob.call('till', 'pay', 5, { idempotencyKey: 'a' }), 1);
       equal(await ofAnn.call('till', 'pay', 5, { idempotencyKey: 'a' }), 2);
+      const overHttp = createClient(opened.url, { token: 'good' });
+      equal(await overHttp.call(till, 'pay', 5, { idempotencyKey: 'a' }), 1);
       for (const client of [ofBob, ofAnn]) client.close();
     } finally {
       await opened.stop();

@@ -32,7 +32,8 @@ import type { LiveList } from '../../../base/collections/live-list.ts';
 import type { ServerEnd } from '../remote-error.ts';
 import type { CallCounters } from '../rpc-metrics.ts';
 import type { RpcServer } from '../serving/rpc-server.ts';
-import { type CallOptions, passedOn, type Select } from '../service-types.ts';
+import type { Select } from '../call-fields.ts';
+import { type ResolvedCallOptions, passedOn } from '../service-types.ts';
 import type { LocalCheck } from './local-check.ts';
 import type { Target } from './target.ts';
 import type { TargetPool } from './target-pool.ts';
@@ -95,7 +96,7 @@ export interface ClientMethod {
 
 /** Deadline, depth and headers of one call. A call inside a handler inherits from the call that the handler serves. */
 export interface CallPlan {
-  readonly options: CallOptions;
+  readonly options: ResolvedCallOptions;
   /** Infinite when the call has no deadline. */
   readonly timeoutMs: number;
   readonly depth: number;
@@ -113,7 +114,11 @@ export interface CallPlan {
  * Plans a call, with what it inherits. `defaultMs` is its timeout if the options have none. Returns an error when the
  * call cannot begin.
  */
-export function planCall(method: ClientMethod, options: CallOptions, defaultMs: number): CallPlan | ClusterError {
+export function planCall(
+  method: ClientMethod,
+  options: ResolvedCallOptions,
+  defaultMs: number,
+): CallPlan | ClusterError {
   // A call that is only forwarded on behalf of someone else inherits nothing from the running code.
   if (options[passedOn] === true) return planWithInheritedLimits(method, options, defaultMs, undefined);
   const { scope, contexts } = method.shared;
@@ -142,7 +147,7 @@ export function captureCaller({ scope, contexts }: CallingContext, service: stri
  */
 export function planRead(
   method: ClientMethod,
-  options: CallOptions,
+  options: ResolvedCallOptions,
   creator: StreamCaller | undefined,
 ): CallPlan | ClusterError {
   if (creator === undefined) return planCall(method, options, Infinity);
@@ -164,7 +169,11 @@ export function planRead(
  * Adds the reader's deadline and cancellation to the options, unless the reader runs in the same context as the code
  * that created the stream.
  */
-function withReaderLimits({ shared, service }: ClientMethod, options: CallOptions, creator: StreamCaller): CallOptions {
+function withReaderLimits(
+  { shared, service }: ClientMethod,
+  options: ResolvedCallOptions,
+  creator: StreamCaller,
+): ResolvedCallOptions {
   const { context } = shared.scope;
   if (context !== undefined && context === creator.context) return options;
   // A stream that was created in a detached context stays detached, even if it is read outside that context.
@@ -183,7 +192,7 @@ type OuterCall = ReturnType<CallScope['findInheritedLimits']>;
  */
 function planInContext(
   method: ClientMethod,
-  options: CallOptions,
+  options: ResolvedCallOptions,
   defaultMs: number,
   contexts: NodeContexts,
 ): CallPlan | ClusterError {
@@ -197,7 +206,7 @@ function planInContext(
 
 function planWithInheritedLimits(
   method: ClientMethod,
-  options: CallOptions,
+  options: ResolvedCallOptions,
   defaultMs: number,
   outer: OuterCall,
 ): CallPlan | ClusterError {
@@ -221,7 +230,7 @@ function planWithInheritedLimits(
 }
 
 /** Fast path for a call that inherits nothing: reuses the method's precomputed plan, or its cached queue. */
-function planPlainCall(method: ClientMethod, options: CallOptions): CallPlan {
+function planPlainCall(method: ClientMethod, options: ResolvedCallOptions): CallPlan {
   const { defaultPlan } = method;
   if (options === defaultPlan.options) return defaultPlan;
   const { timeoutMs = defaultPlan.timeoutMs } = options;
@@ -237,7 +246,7 @@ function planPlainCall(method: ClientMethod, options: CallOptions): CallPlan {
  * Returns true if a call has no signal, no headers and no trace to carry, so that only its timeout can differ from the
  * method's default plan.
  */
-function isPlainCall({ shared }: ClientMethod, { timeoutMs, signal, headers }: CallOptions): boolean {
+function isPlainCall({ shared }: ClientMethod, { timeoutMs, signal, headers }: ResolvedCallOptions): boolean {
   if ((timeoutMs !== undefined && !(timeoutMs > 0)) || signal !== undefined || headers !== undefined) return false;
   return shared.scope.addTraceHeaders(undefined) === undefined;
 }

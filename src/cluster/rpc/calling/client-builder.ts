@@ -1,13 +1,7 @@
 import { assert } from '../../../base/assert.ts';
-import { ClusterError } from '../../../base/errors.ts';
+import { ClusterError, readField } from '../../../base/errors.ts';
 import { listenForErrors, releaseSource } from '../../../base/release-source.ts';
-import {
-  findCallOptionsError,
-  findIdempotencyKeyError,
-  findStreamOptionsError,
-  noCallOptions,
-  withKeyHeader,
-} from './call-options.ts';
+import { noCallOptions, readCallOptions, withKeyHeader } from './call-options.ts';
 import type { StreamCaller } from '../call-scope.ts';
 import { captureCaller, type ClientMethod, planCall, planRead } from './calling-context.ts';
 import type { ContractMethods } from '../contract.ts';
@@ -56,12 +50,9 @@ export function makeCall(method: ClientMethod, input: unknown, options: StreamOp
 
 /** Makes a request-response or one-way call. Rejects with a `ClusterError`. */
 export function callOnce(method: ClientMethod, input: unknown, options: CallOptions): Promise<unknown> {
-  const hasNoOptions = options === noCallOptions;
-  const optionsError = hasNoOptions
-    ? undefined
-    : (findCallOptionsError(options) ?? findIdempotencyKeyError(options.idempotencyKey, method));
-  if (optionsError !== undefined) return Promise.reject(noteFailedCall(method.service, optionsError));
-  const plan = planCall(method, hasNoOptions ? options : withKeyHeader(options), method.timeoutMs);
+  const resolved = readCallOptions(method, options);
+  if (resolved instanceof ClusterError) return Promise.reject(noteFailedCall(method.service, resolved));
+  const plan = planCall(method, resolved === noCallOptions ? resolved : withKeyHeader(resolved), method.timeoutMs);
   if (plan instanceof ClusterError) return Promise.reject(noteFailedCall(method.service, plan));
   return new UnaryCall(method, input, plan).begin();
 }
@@ -81,11 +72,11 @@ export function callMany(method: ClientMethod, input: unknown, options: StreamOp
 export function createStream(
   method: ClientMethod,
   input: unknown,
-  options: StreamOptions,
+  givenOptions: StreamOptions,
   caller: StreamCaller | undefined,
 ): ItemStream<unknown> {
-  const optionsError = options === noCallOptions ? undefined : findStreamOptionsError(options);
-  if (optionsError !== undefined) throw noteFailedCall(method.service, optionsError);
+  const options = readCallOptions(method, givenOptions);
+  if (options instanceof ClusterError) throw noteFailedCall(method.service, options);
   const sourceError = method.kind === 'channel' ? findSourceError(`the input of ${method.name}`, input) : undefined;
   if (sourceError !== undefined) throw noteFailedCall(method.service, sourceError);
   return new ItemStream<unknown>((receiver, credit) => {
@@ -105,15 +96,20 @@ function intercept(
   interceptors: readonly ClientInterceptor[],
   request: { readonly input: unknown; readonly options: StreamOptions },
 ): unknown {
+  // Interceptors see the checked options. If those are invalid, the call fails as it would without them.
+  const options = readCallOptions(method, request.options);
+  if (options instanceof ClusterError) return makeCall(method, request.input, request.options);
   let next = (call: OutgoingCall): unknown => {
     assert(call.method === method.name, 'an interceptor to pass the call on');
-    return makeCall(method, call.input, call.options);
+    // A `timeout` here comes from an interceptor, and replaces the caller's.
+    const hasOwnTimeout = readField(call.options, 'timeout') !== undefined;
+    return makeCall(method, call.input, hasOwnTimeout ? { ...call.options, timeoutMs: undefined } : call.options);
   };
   for (const interceptor of interceptors.toReversed()) {
     const inner = next;
     next = (call) => interceptor(call, inner);
   }
-  const call = { service: method.service, method: method.name, kind: method.kind, ...request };
+  const call = { service: method.service, method: method.name, kind: method.kind, input: request.input, options };
   return method.kind === 'channel' ? withSourceCleanup(request.input, () => next(call)) : next(call);
 }
 

@@ -2,7 +2,8 @@ import { Observable } from 'rxjs/internal/Observable';
 import { ClusterError } from '../../../base/errors.ts';
 import { checkFunction } from '../../../base/option-checks.ts';
 import type { HeldItems } from '../../access/held-items.ts';
-import { checkConcurrency } from './call-options.ts';
+import { readArgument } from '../../../config/method-options.ts';
+import { creditField } from '../call-fields.ts';
 import { CreditedQueue } from '../credited-queue.ts';
 import { observableKey } from '../observable-key.ts';
 import type { RpcStream } from '../service-types.ts';
@@ -79,7 +80,7 @@ export class ItemStream<T> implements RpcStream<T> {
 
   drain(concurrency: number, project: (item: T) => unknown): Promise<void> {
     return new Promise((resolve, reject) => {
-      checkConcurrency(concurrency);
+      readArgument('concurrency', creditField, concurrency);
       checkFunction('project', project);
       const drained = new Drain<T>(project, resolve, reject);
       drained.call = this.#open(drained, concurrency);

@@ -7,16 +7,17 @@ import type { Random } from '../../../base/random.ts';
 import { isSystemService } from '../../access/system-names.ts';
 import { Balancer } from '../machine/balance.ts';
 import { RetryPolicy } from '../machine/retry-policy.ts';
+import { satisfiesVersion } from '../machine/versions.ts';
 import type { Codec } from '../../../io/codec/api.ts';
 import type { Links } from '../../link/api.ts';
 import type { Membership } from '../../membership/api.ts';
 import type { InstanceEvent, ServiceDescription, ServiceInstance } from '../api.ts';
-import { type ContractMethods, findMismatch, type ServiceContract } from '../contract.ts';
+import type { ContractMethods, ServiceContract } from '../contract.ts';
+import { findMismatch, noHash } from '../mismatch.ts';
 import type { InstanceDirectory } from '../instance-directory.ts';
 import { createRawCodec } from '../raw-codec.ts';
-import type { ClientOptions, IncompatibleInstance } from '../rpc-manager.ts';
-import { read } from '../../../config/read.ts';
-import { callRetryField, type ResolvedRpcOptions } from '../rpc-options.ts';
+import type { IncompatibleInstance } from '../rpc-manager.ts';
+import type { ResolvedClientOptions, ResolvedRpcOptions } from '../rpc-options.ts';
 import { noteFailedCall } from '../server-errors.ts';
 import type { ServiceClient } from '../service-types.ts';
 import { CallQueue } from './call-queue.ts';
@@ -26,8 +27,7 @@ import type { CallingContext, ClientMethod } from './calling-context.ts';
 import { buildClient } from './client-builder.ts';
 import { LocalCheck } from './local-check.ts';
 import type { Target } from './target.ts';
-import { type PoolContext, type PoolParts, TargetPool } from './target-pool.ts';
-import { VersionFallbacks } from './version-fallbacks.ts';
+import { type PoolContext, TargetPool } from './target-pool.ts';
 
 export interface RpcClientsDeps {
   readonly links: Links;
@@ -59,7 +59,6 @@ export class RpcClients implements PoolContext {
   readonly changed: Listeners<undefined> = new Listeners<undefined>();
   /** Notified of each instance that a client of this node cannot fully use. */
   readonly incompatible: Listeners<IncompatibleInstance> = new Listeners<IncompatibleInstance>();
-  readonly versionFallbacks: VersionFallbacks;
   readonly #deps: RpcClientsDeps;
   readonly #options: ResolvedRpcOptions;
   /** The contracts of this node's clients, by service and hash. New instances are compared with them. */
@@ -82,13 +81,12 @@ export class RpcClients implements PoolContext {
     this.#options = options;
     this.selfName = deps.links.self.name;
     this.shared = deps.shared;
-    this.versionFallbacks = new VersionFallbacks(deps.logger);
     deps.directory.listen((event) => this.#instanceChanged(event));
   }
 
   client<Methods extends ContractMethods>(
     contract: ServiceContract<Methods>,
-    options: ClientOptions,
+    options: ResolvedClientOptions,
   ): ServiceClient<Methods> {
     return buildClient<Methods>(this.#methodsOf(contract, options), this.#options.clientInterceptors);
   }
@@ -100,10 +98,6 @@ export class RpcClients implements PoolContext {
   refresh(target: Target): void {
     target.link = this.#findLink(target.instance);
     target.isSuspect = this.#isSuspect(target.instance);
-  }
-
-  isReachable(instance: ServiceInstance): boolean {
-    return instance.node === this.selfName || (this.#findLink(instance)?.up === true && !this.#isSuspect(instance));
   }
 
   #findLink({ node, epoch }: ServiceInstance): Target['link'] {
@@ -127,7 +121,6 @@ export class RpcClients implements PoolContext {
   /** Signals a change in the cluster. Pools refresh at their next call. */
   update(): void {
     this.revision += 1;
-    this.versionFallbacks.update(this);
     this.changed.tell(undefined);
   }
 
@@ -143,23 +136,19 @@ export class RpcClients implements PoolContext {
     this.update();
   }
 
-  /** Finds a method by its name, as some instance describes it. Throws `no-responders` or `not-found`. */
-  findByName(service: string, name: string): ClientMethod {
+  /**
+   * Finds a method by its name, as some instance describes it. With the caller's `version`, the method calls only
+   * instances that satisfy it. Throws `no-responders`, `not-found` or `incompatible`.
+   */
+  findByName(service: string, name: string, version?: string): ClientMethod {
     if (this.stopReason !== undefined) throw new ClusterError('stopped', this.stopReason, { ran: false });
-    const instances = this.instances(service);
-    const instanceWithMethod = instances.find((instance) => instance.service.methods[name] !== undefined);
-    if (instanceWithMethod !== undefined) return this.findMethod({ ...instanceWithMethod.service, hash: noHash }, name);
-    const removed = instances.length === 0 ? this.#removedContracts.get(service) : undefined;
-    if (removed?.methods[name] !== undefined) return this.findMethod({ ...removed, hash: noHash }, name);
-    const methods = new Set(instances.flatMap((instance) => Object.keys(instance.service.methods)));
-    const error =
-      instances.length > 0
-        ? new ClusterError('not-found', `${service} has no method ${name}; it has ${[...methods].join(', ')}`)
-        : new ClusterError(
-            'no-responders',
-            `no node serves ${service}; start a node that registers it, and check seeds and key`,
-          );
-    throw noteFailedCall(service, error);
+    const served = this.instances(service).map((instance) => instance.service);
+    const removed = served.length === 0 ? this.#removedContracts.get(service) : undefined;
+    const withMethod = (removed === undefined ? served : [removed]).filter((one) => one.methods[name] !== undefined);
+    const found =
+      withMethod.find((one) => version === undefined || satisfiesVersion(one.version, version)) ?? withMethod[0];
+    if (found === undefined) throw noteFailedCall(service, explainNoMethod(service, name, served, version));
+    return this.findMethod(version === undefined ? { ...found, hash: noHash } : { ...found, version }, name);
   }
 
   /**
@@ -180,21 +169,11 @@ export class RpcClients implements PoolContext {
   createPool(expected: ServiceDescription, method: string | undefined): TargetPool {
     const { breaker, inFlightMax } = this.#options;
     const balancer = new Balancer(this.#deps.random);
-    const otherVersions = this.findVersionPolicy(expected);
-    return new TargetPool(this, { expected, method, otherVersions, limits: { breaker, inFlightMax }, balancer });
+    return new TargetPool(this, { expected, method, limits: { breaker, inFlightMax }, balancer });
   }
 
-  /**
-   * Says how calls with this contract treat instances that do not satisfy its version. A call by name has no version of
-   * its own, and built-in services keep their version across releases.
-   */
-  findVersionPolicy({ name, hash }: ServiceDescription): PoolParts['otherVersions'] {
-    if (hash === noHash || isSystemService(name)) return 'use';
-    return this.#options.strictVersions ? 'refuse' : 'avoid';
-  }
-
-  #methodsOf(contract: ServiceContract, options: ClientOptions): ReadonlyMap<string, ClientMethod> {
-    const isShared = Object.values(options).every((value) => value === undefined);
+  #methodsOf(contract: ServiceContract, options: ResolvedClientOptions): ReadonlyMap<string, ClientMethod> {
+    const isShared = Object.keys(options).length === 0;
     const cached = isShared ? this.#sharedMethods.get(contract) : undefined;
     if (cached !== undefined) return cached;
     this.#addClientContract(contract.description);
@@ -230,7 +209,7 @@ export class RpcClients implements PoolContext {
     const fields = { service: expected.name, node: instance.node, id: instance.id, why };
     const { logger } = this.#deps;
     if (isComplete) {
-      logger.warn('a service has another contract than its client here; deploy the same major version', fields);
+      logger.warn('a service has another contract than its client here; deploy the server before its callers', fields);
     } else {
       logger.info('some methods of a client here are not served by an instance', fields);
     }
@@ -242,7 +221,7 @@ export class RpcClients implements PoolContext {
   #createMethod(
     expected: ServiceDescription,
     name: string,
-    parts: { retry: RetryPolicy; select?: ClientOptions['select']; timeoutMs?: number },
+    parts: { retry: RetryPolicy; select?: ResolvedClientOptions['select']; timeoutMs?: number },
   ): ClientMethod {
     const description = expected.methods[name];
     if (description === undefined) throw new ClusterError('not-found', `${expected.name} has no method ${name}`);
@@ -274,11 +253,8 @@ export class RpcClients implements PoolContext {
     return check;
   }
 
-  #createRetry(service: string, options: ClientOptions): RetryPolicy {
-    const clientOverrides =
-      options.retry === undefined
-        ? {}
-        : read(callRetryField, options.retry, { ownerName: 'a client', path: ['retry'] });
+  #createRetry(service: string, options: ResolvedClientOptions): RetryPolicy {
+    const clientOverrides = options.retry ?? {};
     // The callers of built-in services handle a missing instance themselves, for example by finding the next leader.
     const waitsForInstance =
       clientOverrides.attempts !== undefined || (this.#options.waitsForInstance && !isSystemService(service));
@@ -289,5 +265,19 @@ export class RpcClients implements PoolContext {
 /** Maximum number of cached methods for calls without a client. */
 const cachedMethodsMax = 256;
 
-/** A hash that matches no contract, so that instances are compared by version and method. */
-const noHash = -1;
+function explainNoMethod(
+  service: string,
+  name: string,
+  served: readonly ServiceDescription[],
+  version: string | undefined,
+): ClusterError {
+  if (served.length === 0) {
+    const text = `no node serves ${service}; start a node that registers it, and check seeds and key`;
+    return new ClusterError('no-responders', text);
+  }
+  const methods = new Set(served.flatMap((one) => Object.keys(one.methods)));
+  const text = `${service} has no method ${name}; it has ${[...methods].join(', ')}`;
+  return version === undefined
+    ? new ClusterError('not-found', text)
+    : new ClusterError('incompatible', `${text}; deploy the server before its callers`);
+}

@@ -16,7 +16,7 @@ import { captureContextRunner, type EnterContext } from '../emit-in.ts';
 import { ignoresCredit, type Pump, type PumpTarget, startPump } from '../pump.ts';
 import type { FailedAttempt } from '../remote-error.ts';
 import { noteFailedCall } from '../server-errors.ts';
-import type { CallOptions } from '../service-types.ts';
+import type { ResolvedCallOptions } from '../service-types.ts';
 import { type AttemptListener, LinkAttempt, type StreamAttempt } from './stream-attempt.ts';
 import type { Target } from './target.ts';
 
@@ -35,7 +35,7 @@ export interface StreamCallParts {
   readonly method: ClientMethod;
   /** The request of a stream, or the source of a channel. */
   readonly input: unknown;
-  readonly options: CallOptions;
+  readonly options: ResolvedCallOptions;
   readonly plan: CallPlan;
   /** Initial credit of the handler: the number of items that it may send before more are requested. */
   readonly credit: number;

@@ -2,14 +2,14 @@ import { ClusterError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/clock.ts';
 import { isSystemService } from '../../access/system-names.ts';
 import { isEdgeInstance } from '../edge-instance.ts';
+import { keyRefusal } from '../idempotency-key.ts';
 import type { Balancer } from '../machine/balance.ts';
-import { satisfiesVersion } from '../machine/versions.ts';
 import type { ServiceDescription, ServiceInstance } from '../api.ts';
-import { findIncompatibility, findMismatch } from '../contract.ts';
+import { findIncompatibility, findMismatch } from '../mismatch.ts';
 import type { ServerEnd } from '../remote-error.ts';
-import type { CallOptions, Select } from '../service-types.ts';
+import type { Select } from '../call-fields.ts';
+import type { ResolvedCallOptions } from '../service-types.ts';
 import { Target, type TargetLimits } from './target.ts';
-import type { VersionFallbacks } from './version-fallbacks.ts';
 
 /** A pool's view of the cluster. */
 export interface PoolContext {
@@ -20,7 +20,6 @@ export interface PoolContext {
   readonly isLeaving?: boolean;
   /** Incremented whenever an instance, a link or the status of a member changes. */
   readonly revision: number;
-  readonly versionFallbacks: Pick<VersionFallbacks, 'add'>;
   /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
   findServerEnd?(): ServerEnd | undefined;
   /** Updates the link and the status of a target at another node. */
@@ -34,8 +33,6 @@ export interface PoolParts {
   readonly expected: ServiceDescription;
   /** The method that is called. `undefined` for a pool that is only used to count reachable instances. */
   readonly method: string | undefined;
-  /** What to do about instances of the caller's major version that do not satisfy its version. */
-  readonly otherVersions: 'use' | 'avoid' | 'refuse';
   readonly limits: TargetLimits;
   readonly balancer: Balancer;
 }
@@ -61,8 +58,6 @@ export class TargetPool {
   #preferred: readonly Target[] = [];
   /** Cached candidates for calls that filter only by node, as most calls of built-in services do. */
   readonly #candidatesByNode = new Map<string, readonly Target[]>();
-  /** The reachable targets that do not satisfy the caller's version, and are therefore avoided. Mostly `undefined`. */
-  #outdated: ReadonlySet<Target> | undefined;
   /** The context's `revision` for which the lists were built. -1 until they are first built. */
   #revision = -1;
 
@@ -81,14 +76,19 @@ export class TargetPool {
    * Chooses the instance for a call, or returns why there is none. One of `excluded` is chosen only when there is no
    * other.
    */
-  choose(options: CallOptions, strategy: Select, now: MonotonicMs, excluded: readonly Target[]): Target | ClusterError {
+  choose(
+    options: ResolvedCallOptions,
+    strategy: Select,
+    now: MonotonicMs,
+    excluded: readonly Target[],
+  ): Target | ClusterError {
     let candidates = this.#findCandidates(options);
     if (candidates.length === 0) return this.explainNoTarget(options);
     if (options.idempotencyKey !== undefined) {
       candidates = candidates.filter(supportsIdempotencyKeys);
       if (candidates.length === 0) {
         const text = `no instance of ${this.#parts.expected.name} takes an idempotency key; it needs a node in this cluster`;
-        return new ClusterError('incompatible', text);
+        return keyRefusal('incompatible', text);
       }
     }
     if (excluded.length > 0) {
@@ -104,19 +104,13 @@ export class TargetPool {
         );
       }
     }
-    const chosen =
-      typeof strategy === 'function'
-        ? this.#chooseBy(strategy, candidates)
-        : (this.#parts.balancer.choose(strategy, candidates, options.key) ?? this.explainNoTarget(options));
-    if (this.#outdated !== undefined && chosen instanceof Target && this.#outdated.has(chosen)) {
-      const isPinned = this.#outdated.size < this.#reachable.length;
-      this.#context.versionFallbacks.add(this.#parts.expected, chosen.instance, isPinned);
-    }
-    return chosen;
+    return typeof strategy === 'function'
+      ? this.#chooseBy(strategy, candidates)
+      : (this.#parts.balancer.choose(strategy, candidates, options.key) ?? this.explainNoTarget(options));
   }
 
   /** Returns why no instance can be called with these options. */
-  explainNoTarget(options: CallOptions): ClusterError {
+  explainNoTarget(options: ResolvedCallOptions): ClusterError {
     const { stopReason } = this.#context;
     if (stopReason !== undefined) return new ClusterError('stopped', stopReason, { ran: false });
     const { name } = this.#parts.expected;
@@ -142,12 +136,11 @@ export class TargetPool {
       return new ClusterError('unavailable', text, { details: compatible.map(({ node }) => node) });
     }
     const reasons = matching.map((instance) => `${instance.node}: ${this.#findIncompatibleReason(instance) ?? ''}`);
-    return new ClusterError('incompatible', `${name} is served with another contract: ${reasons[0]}`, {
-      details: reasons,
-    });
+    const text = `${name} is served with another contract: ${reasons[0]}; deploy the server before its callers`;
+    return new ClusterError('incompatible', text, { details: reasons });
   }
 
-  #findCandidates(options: CallOptions): readonly Target[] {
+  #findCandidates(options: ResolvedCallOptions): readonly Target[] {
     const { reachable } = this;
     const { node, instanceId, tags } = options;
     const isCacheable = instanceId === undefined && tags === undefined;
@@ -183,35 +176,24 @@ export class TargetPool {
     }
     for (const target of this.#targets.values()) if (!target.isLocal) this.#context.refresh(target);
     this.#reachable = [...this.#targets.values()].filter((target) => target.reachable);
-    const outdated = this.#reachable.filter(({ instance }) => this.#isOutdated(instance.service));
-    this.#outdated = outdated.length === 0 ? undefined : new Set(outdated);
     this.#preferred = this.#prefer(this.#reachable);
     this.#candidatesByNode.clear();
   }
 
   /**
-   * Narrows the targets in three steps, each of which is skipped if it would leave none: to those that satisfy the
-   * caller's version, to those in this cluster rather than in connected ones (edges), and for the program's services on
-   * a stopping node, to those on other nodes.
+   * Narrows the targets in two steps, each of which is skipped if it would leave none: to those in this cluster rather
+   * than in connected ones (edges), and for the program's services on a stopping node, to those on other nodes.
    */
   #prefer(targets: readonly Target[]): readonly Target[] {
-    const upToDate = targets.filter((target) => this.#outdated?.has(target) !== true);
-    const inOwnCluster = preferOwnCluster(upToDate.length > 0 ? upToDate : targets);
+    const inOwnCluster = preferOwnCluster(targets);
     if (this.#context.isLeaving !== true || isSystemService(this.#parts.expected.name)) return inOwnCluster;
     const others = inOwnCluster.filter(({ isLocal }) => !isLocal);
     return others.length > 0 ? others : inOwnCluster;
   }
 
-  #isOutdated({ version }: ServiceDescription): boolean {
-    return this.#parts.otherVersions !== 'use' && !satisfiesVersion(version, this.#parts.expected.version);
-  }
-
   /** Returns why an instance cannot be called. */
   #findIncompatibleReason({ service }: ServiceInstance): string | undefined {
-    const { expected, method, otherVersions } = this.#parts;
-    if (otherVersions === 'refuse' && this.#isOutdated(service)) {
-      return `version ${service.version} is served, ${expected.version} is expected`;
-    }
+    const { expected, method } = this.#parts;
     if (method !== undefined) return findIncompatibility(expected, service, method);
     const mismatch = findMismatch(expected, service);
     return mismatch?.affectsAllMethods === true ? mismatch.why : undefined;
@@ -241,7 +223,7 @@ function hasUnavailable(targets: readonly Target[], now: MonotonicMs): boolean {
 }
 
 /** Returns true if an instance passes the `node`, `instanceId` and `tags` filters of a call. */
-export function matches(target: Pick<Target, 'node' | 'instanceId' | 'tags'>, options: CallOptions): boolean {
+export function matches(target: Pick<Target, 'node' | 'instanceId' | 'tags'>, options: ResolvedCallOptions): boolean {
   const { node, instanceId, tags } = options;
   if (node !== undefined && target.node !== node) return false;
   if (instanceId !== undefined && target.instanceId !== instanceId) return false;
@@ -249,7 +231,7 @@ export function matches(target: Pick<Target, 'node' | 'instanceId' | 'tags'>, op
   return true;
 }
 
-function describeFilter({ node, instanceId, tags }: CallOptions): string {
+function describeFilter({ node, instanceId, tags }: ResolvedCallOptions): string {
   const parts: string[] = [];
   if (node !== undefined) parts.push(`at node ${node}`);
   if (instanceId !== undefined) parts.push(`with id ${instanceId}`);

@@ -3,7 +3,7 @@ import { updateLatency } from '../machine/balance.ts';
 import type { MonotonicMs } from '../../../base/clock.ts';
 import type { Link } from '../../link/api.ts';
 import type { ServiceInstance } from '../api.ts';
-import type { SelectCandidate } from '../service-types.ts';
+import type { SelectCandidate } from '../call-fields.ts';
 import type { FoundRoute } from '../serving/route-cache.ts';
 
 /** The limits at which this node stops calling a method of an instance. */

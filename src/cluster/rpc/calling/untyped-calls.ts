@@ -7,12 +7,17 @@ import type { CancelToken } from '../../../base/cancel.ts';
 import { closableGenerator, readUntil } from '../../../base/closable-items.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
+import { optionError } from '../../../base/option-checks.ts';
+import type { Resolved } from '../../../config/field.ts';
 import type { MethodKind } from '../api.ts';
+import { callOptions as callOptionFields, invokeOptions } from '../call-fields.ts';
+import { retriedByCaller } from '../machine/retry-policy.ts';
 import type { StreamCaller } from '../call-scope.ts';
-import { findIncompatibility, type ServiceContract } from '../contract.ts';
+import type { ServiceContract } from '../contract.ts';
+import { findIncompatibility, noHash } from '../mismatch.ts';
 import type { RpcInvokeOptions } from '../rpc-manager.ts';
 import type { CallAllResult, CallOptions } from '../service-types.ts';
-import { checkInvocation, findCallOptionsError } from './call-options.ts';
+import { needsNoReading } from './call-options.ts';
 import { captureCaller } from './calling-context.ts';
 import { callOnce, createStream } from './client-builder.ts';
 import type { RpcClients } from './rpc-clients.ts';
@@ -27,12 +32,10 @@ export interface Invocation {
 }
 
 /** Makes a request-response or one-way call by name. */
-export async function invoke(
-  clients: RpcClients,
-  { service, method: name, input, options }: Invocation,
-): Promise<unknown> {
-  checkInvocation(service, name, options);
-  const method = clients.findByName(service, name);
+export async function invoke(clients: RpcClients, invocation: Invocation): Promise<unknown> {
+  const { service, method: name, input } = invocation;
+  const options = readInvocation('rpc.invoke', invocation);
+  const method = clients.findByName(service, name, options.version);
   checkNotStreaming(service, name, method.kind);
   const [callOptions, release] = toCallOptions(options);
   try {
@@ -51,12 +54,13 @@ export function invokeStream(clients: RpcClients, invocation: Invocation): Async
 
 async function* readStream(
   clients: RpcClients,
-  { service, method: name, input, options }: Invocation,
+  invocation: Invocation,
   caller: StreamCaller | undefined,
   closed: CancelToken,
 ): AsyncGenerator<unknown, void, undefined> {
-  checkInvocation(service, name, options);
-  const method = clients.findByName(service, name);
+  const { service, method: name, input } = invocation;
+  const options = readInvocation('rpc.invokeStream', invocation);
+  const method = clients.findByName(service, name, options.version);
   if (method.kind !== 'stream') {
     throw new ClusterError('incompatible', `${service}.${name} is a ${method.kind}, not a stream`);
   }
@@ -76,29 +80,40 @@ async function* readStream(
 export async function callAll(
   clients: RpcClients,
   contract: ServiceContract,
-  { method: name, input, options }: { readonly method: string; readonly input: unknown; readonly options: CallOptions },
+  request: { readonly method: string; readonly input: unknown; readonly options: CallOptions },
 ): Promise<readonly CallAllResult<unknown>[]> {
-  const optionsError = findCallOptionsError(options);
-  if (optionsError !== undefined) throw optionsError;
+  const { method: name, input } = request;
+  const options = callOptionFields.read('rpc.callAll', request.options);
   if (options.idempotencyKey !== undefined) {
     throw new ClusterError('invalid-options', 'callAll takes no idempotencyKey, because only one instance would run');
   }
   const { description } = contract;
   const method = clients.findMethod(description, name);
   checkNotStreaming(contract.name, name, method.kind);
+  // An older instance that has the method is listed with `incompatible`, so that the caller learns whom it has missed.
+  const anyVersion = { ...description, hash: noHash };
   const instances = clients
     .instances(contract.name)
     .filter(({ node, id, tags }) => matches({ node, instanceId: id, tags }, options))
-    .filter(({ service }) => findIncompatibility(description, service, name) === undefined);
+    .filter(({ service }) => findIncompatibility(anyVersion, service, name) === undefined);
   const calls = instances.map(async ({ node, id: instanceId }): Promise<CallAllResult<unknown>> => {
     try {
-      const value = await callOnce(method, input, { ...options, node, instanceId });
+      const value = await callOnce(method, input, { ...request.options, node, instanceId });
       return { node, instanceId, kind: 'value', value };
     } catch (cause) {
       return { node, instanceId, kind: 'error', error: ClusterError.from(cause, 'internal') };
     }
   });
   return Promise.all(calls);
+}
+
+type InvokeSettings = Resolved<typeof invokeOptions> & Pick<CallOptions, typeof retriedByCaller>;
+
+function readInvocation(apiName: string, { service, method, options }: Invocation): InvokeSettings {
+  if (typeof service !== 'string') throw optionError('service', 'give the name of a service', service);
+  if (typeof method !== 'string') throw optionError('method', 'give the name of a method', method);
+  if (needsNoReading(options) && !('key' in options)) return options;
+  return { ...invokeOptions.read(apiName, options), [retriedByCaller]: options[retriedByCaller] };
 }
 
 function checkNotStreaming(service: string, name: string, kind: MethodKind): void {
@@ -109,10 +124,11 @@ function checkNotStreaming(service: string, name: string, kind: MethodKind): voi
 /**
  * Converts the `cancel` token of the options to a signal. Also returns the function that stops listening to the token.
  */
-function toCallOptions(options: RpcInvokeOptions): readonly [CallOptions, Unlisten] {
-  const { cancel, holdItems: _holdItems, ...callOptions } = options;
+function toCallOptions(options: InvokeSettings): readonly [CallOptions, Unlisten] {
+  const { cancel, holdItems: _holdItems, version: _version, ...callOptions } = options;
   if (cancel === undefined) return [callOptions, () => undefined];
   const abort = new AbortController();
   const unlisten = cancel.listen((reason) => abort.abort(reason));
-  return [{ ...callOptions, signal: abort.signal }, unlisten];
+  const signal = options.signal === undefined ? abort.signal : AbortSignal.any([options.signal, abort.signal]);
+  return [{ ...callOptions, signal }, unlisten];
 }

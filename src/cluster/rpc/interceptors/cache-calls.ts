@@ -1,27 +1,32 @@
 import { createHash } from 'node:crypto';
-import type { ClientInterceptor, OutgoingCall, RegisterOptions } from '../service-types.ts';
+import type { KeyScope } from '../call-fields.ts';
+import type { ClientInterceptor, OutgoingCall } from '../service-types.ts';
 import { toReceived } from '../../../io/codec/data-codec.ts';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.ts';
 import { readField } from '../../../base/errors.ts';
-import { checkFunction, checkNumber, checkOptionNames } from '../../../base/option-checks.ts';
+import type { Given, Resolved } from '../../../config/field.ts';
+import { callback, duration, size } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
 import { userHeader, viaHeader } from '../../access/system-names.ts';
 import { emptyStringMap, readMeta, type StringMap } from '../context-meta.ts';
-import { createMethodFilter, type MethodSelection } from './method-filter.ts';
+import { clockFields, createMethodFilter, selectionFields } from './method-filter.ts';
 
-/** Options of `cacheCalls`. */
-export interface CacheCallsOptions extends MethodSelection {
-  /** How long a response is used, in milliseconds from the start of its call. */
-  readonly ttlMs: number;
-  /** Memory for responses. Above it, the oldest are removed. @defaultValue 16 MiB */
-  readonly bytesMax?: number;
+const cacheOptions = methodOptions({
+  ...selectionFields,
+  ...clockFields,
+  /** How long a response is used, from the start of its call. */
+  ttlMs: duration({ required: true, hasFractions: true }),
+  /** Memory for responses. Above it, the oldest are removed. */
+  bytesMax: size({ defaultValue: '16MiB' }),
   /**
    * Returns the scope within which responses are shared, such as a user or a tenant. If it returns no string, calls
    * need the same headers and the same `meta`, the strings of their request context.
    */
-  readonly keyScope?: NonNullable<RegisterOptions['keyScope']>;
-  /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
-  readonly now?: () => number;
-}
+  keyScope: callback<KeyScope>(),
+});
+
+/** Options of `cacheCalls`. */
+export interface CacheCallsOptions extends Given<typeof cacheOptions> {}
 
 /** A client interceptor that caches responses. */
 export interface CallCache extends ClientInterceptor {
@@ -37,19 +42,14 @@ export interface CallCache extends ClientInterceptor {
  * `invalid-options`.
  */
 export function cacheCalls(options: CacheCallsOptions): CallCache {
-  checkOptionNames(options, optionNames, 'cacheCalls');
   const {
     methods,
     ttlMs,
-    bytesMax = 16 * 1024 * 1024,
+    bytesMax,
     now = () => performance.now(),
     keyScope = () => undefined,
-  } = options;
+  } = cacheOptions.read('cacheCalls', options);
   const isSelected = createMethodFilter(methods);
-  checkNumber('ttlMs', ttlMs, 1, Number.MAX_SAFE_INTEGER);
-  checkNumber('bytesMax', bytesMax, 1, Number.MAX_SAFE_INTEGER);
-  checkFunction('now', now);
-  checkFunction('keyScope', keyScope);
   const cache = new ResponseCache({ ttlMs, bytesMax, now, keyScope });
   const interceptor: ClientInterceptor = (call, next) =>
     call.kind === 'call' &&
@@ -61,11 +61,10 @@ export function cacheCalls(options: CacheCallsOptions): CallCache {
   return Object.assign(interceptor, { clear: () => cache.clear(), stats: () => cache.stats() });
 }
 
-const optionNames = new Set<keyof CacheCallsOptions>(['methods', 'ttlMs', 'bytesMax', 'keyScope', 'now']);
 /** Estimated memory of an entry beside its key and response. */
 const entryBytes = 400;
 
-type Settings = Required<Omit<CacheCallsOptions, 'methods'>>;
+type Settings = Required<Omit<Resolved<typeof cacheOptions>, 'methods'>>;
 type Next = Parameters<ClientInterceptor>[1];
 
 interface Entry {
@@ -95,7 +94,7 @@ class ResponseCache {
     const key = this.#keyOf(call);
     const entry = this.#entries.get(key);
     // A caller with its own deadline or signal cannot join a running call, which would ignore them.
-    const mayJoinRunningCall = call.options.signal === undefined && call.options.timeoutMs === undefined;
+    const mayJoinRunningCall = (call.options.signal ?? call.options.timeoutMs ?? call.options.timeout) === undefined;
     const isUsable =
       entry !== undefined && entry.expiresAt > this.#settings.now() && (entry.bytes > 0 || mayJoinRunningCall);
     const bytes = await (isUsable

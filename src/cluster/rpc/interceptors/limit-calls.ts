@@ -1,37 +1,35 @@
 import type { CallContext, ServerInterceptor } from '../service-types.ts';
 import { ClusterError } from '../../../base/errors.ts';
-import { checkFunction, checkInteger, checkNumber, checkOptionNames } from '../../../base/option-checks.ts';
+import type { Given } from '../../../config/field.ts';
+import { callback, count, number } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
 import { RateLimit } from '../../../base/time/rate-limit.ts';
-import { createMethodFilter, type MethodSelection } from './method-filter.ts';
+import { clockFields, createMethodFilter, selectionFields } from './method-filter.ts';
+
+const limitOptions = methodOptions({
+  ...selectionFields,
+  ...clockFields,
+  /** Calls in a second that this node accepts, for all selected methods together. It may be below 1. */
+  perSecond: number({ min: 0.000_01, max: 1e9, required: true }),
+  /** Calls that are accepted in one burst after a pause. @defaultValue `perSecond`, rounded up */
+  burst: count({ max: 1e9 }),
+  /** Gives each returned key its own limit, such as `({ caller }) => caller`. @defaultValue one limit for all calls */
+  by: callback<(context: CallContext) => string>(),
+  /** Maximum number of keys in use at the same time. Further keys share one limit. */
+  keysMax: count({ max: 1e7, defaultValue: 10_000 }),
+});
 
 /** Options of `limitCalls`. */
-export interface LimitCallsOptions extends MethodSelection {
-  /** Calls in a second that this node accepts, for all selected methods together. It may be below 1. */
-  readonly perSecond: number;
-  /** Calls that are accepted in one burst after a pause. @defaultValue `perSecond`, rounded up */
-  readonly burst?: number;
-  /** Gives each returned key its own limit, such as `({ caller }) => caller`. @defaultValue one limit for all calls */
-  readonly by?: (context: CallContext) => string;
-  /** Maximum number of keys in use at the same time. Further keys share one limit. @defaultValue 10000 */
-  readonly keysMax?: number;
-  /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
-  readonly now?: () => number;
-}
+export interface LimitCallsOptions extends Given<typeof limitOptions> {}
 
 /**
  * A server interceptor that refuses calls above a rate with `overloaded` and `details.retryAfterMs`. Throws
  * `invalid-options`.
  */
 export function limitCalls(options: LimitCallsOptions): ServerInterceptor {
-  checkOptionNames(options, optionNames, 'limitCalls');
-  const { methods, perSecond, burst = Math.ceil(perSecond), keysMax = 10_000 } = options;
-  const { by = () => '', now = () => performance.now() } = options;
+  const { methods, perSecond, keysMax, ...optional } = limitOptions.read('limitCalls', options);
+  const { burst = Math.ceil(perSecond), by = () => '', now = () => performance.now() } = optional;
   const isSelected = createMethodFilter(methods);
-  checkNumber('perSecond', perSecond, 0.000_01, 1e9);
-  checkInteger('burst', burst, 1, 1e9);
-  checkInteger('keysMax', keysMax, 1, 1e7);
-  checkFunction('by', by);
-  checkFunction('now', now);
   const buckets = new Buckets(perSecond, burst, keysMax);
   return (input, context, next) => {
     const retryAfterMs = isSelected(context) ? buckets.take(by(context), now()) : 0;
@@ -41,7 +39,6 @@ export function limitCalls(options: LimitCallsOptions): ServerInterceptor {
   };
 }
 
-const optionNames = new Set<keyof LimitCallsOptions>(['methods', 'perSecond', 'burst', 'by', 'keysMax', 'now']);
 const sweepPeriodMs = 1000;
 
 /** A token bucket for each key. A full bucket needs no entry. */

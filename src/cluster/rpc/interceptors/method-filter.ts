@@ -1,20 +1,22 @@
-import { optionError } from '../../../base/option-checks.ts';
+import { callback, list, text } from '../../../config/kinds.ts';
 
 /** The option that all built-in interceptors have. */
-export interface MethodSelection {
+export const selectionFields = {
   /** The methods that the interceptor is for: `service/method`, or `service/*` for all methods of a service. */
-  readonly methods: readonly string[];
-}
+  methods: list(text({ pattern: /^[\w.-]+\/(?:[\w.-]+|\*)$/, expected: "a name such as 'shop/price' or 'stock/*'" }), {
+    min: 1,
+    required: true,
+  }),
+};
 
-/** Returns a function that says whether a call is selected. Throws `invalid-options`. */
-export function createMethodFilter(methods: unknown): (call: { service: string; method: string }) => boolean {
-  if (!Array.isArray(methods) || methods.length === 0 || !methods.every(isMethodName)) {
-    throw optionError('methods', "give a list such as ['shop/price', 'stock/*']", methods);
-  }
-  const names = new Set<unknown>(methods);
+/** The option of the interceptors that measure time. */
+export const clockFields = {
+  /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
+  now: callback<() => number>(),
+};
+
+/** Returns a function that says whether a call is selected. */
+export function createMethodFilter(methods: readonly string[]): (call: { service: string; method: string }) => boolean {
+  const names = new Set(methods);
   return ({ service, method }) => names.has(`${service}/${method}`) || names.has(`${service}/*`);
-}
-
-function isMethodName(name: unknown): boolean {
-  return typeof name === 'string' && /^[\w.-]+\/(?:[\w.-]+|\*)$/.test(name);
 }

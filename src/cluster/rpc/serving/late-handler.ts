@@ -15,19 +15,22 @@ export class LateHandler {
   readonly #shared: LateContext;
   readonly #isBuiltIn: boolean;
   readonly #releaseMemory: (() => void) | undefined;
+  /** The state of the handler's registration. A forwarded call has none. */
+  readonly #registration: { lateCount: number } | undefined;
   #delaysStop = false;
 
-  constructor(shared: LateContext, work: LateWork) {
+  constructor(shared: LateContext, work: LateWork, registration: { lateCount: number } | undefined) {
+    this.#registration = registration;
     this.#shared = shared;
     this.#isBuiltIn = work.isBuiltIn;
     this.#releaseMemory = shared.usage?.lateHandlers?.add(this, work);
   }
 
-  /** Makes a stop of the node wait for the handler. Built-in services stop their own work. */
+  /** Makes a stop of the node, and the disposal of the service, wait for the handler. Built-in services stop their own work. */
   delayStop(): void {
     if (this.#delaysStop || this.#isBuiltIn) return;
     this.#delaysStop = true;
-    this.#shared.countLate(1);
+    this.#count(1);
   }
 
   /**
@@ -40,6 +43,11 @@ export class LateHandler {
     else if (release !== undefined) void Promise.resolve(closing).then(release, release);
     if (!this.#delaysStop) return;
     this.#delaysStop = false;
-    this.#shared.countLate(-1);
+    this.#count(-1);
+  }
+
+  #count(change: 1 | -1): void {
+    if (this.#registration !== undefined) this.#registration.lateCount += change;
+    this.#shared.countLate(change);
   }
 }

@@ -4,21 +4,16 @@
  */
 import { isPlainObject } from '../../../base/data.ts';
 import { ClusterError } from '../../../base/errors.ts';
-import {
-  checkFunction,
-  checkInteger,
-  checkObject,
-  checkOptionNames,
-  findStringMapError,
-  optionError,
-} from '../../../base/option-checks.ts';
+import { checkObject, optionError } from '../../../base/option-checks.ts';
+import type { Resolved } from '../../../config/field.ts';
 import type { Counter } from '../../../io/metrics/api.ts';
 import type { Latency } from '../../../io/metrics/latency.ts';
 import type { MethodKind } from '../api.ts';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { type AnyMethod, checkRpcName, isSchema, type ServiceContract } from '../contract.ts';
 import type { RpcMetrics } from '../rpc-metrics.ts';
-import type { CallContext, RegisterOptions } from '../service-types.ts';
+import type { KeyScope, registerOptions } from '../call-fields.ts';
+import type { CallContext } from '../service-types.ts';
 
 /** One method that this node serves. */
 export interface ServedMethod {
@@ -33,7 +28,7 @@ export interface ServedMethod {
   readonly idempotent: boolean;
   /** How long the response to a call with an idempotency key is stored. */
   readonly keepAnswersMs: number;
-  readonly keyScope?: RegisterOptions['keyScope'];
+  readonly keyScope?: KeyScope | undefined;
   /** True for a stream or channel that may never end by itself. A stopping node waits for it only briefly. */
   readonly isOpenEnded: boolean;
   /**
@@ -55,10 +50,9 @@ export interface Registration {
   readonly contract: ServiceContract;
   readonly id: string;
   readonly tags: Readonly<Record<string, string>>;
-  /** True if the program has set `keepAnswersMs` explicitly. */
-  readonly keepsAnswers?: boolean;
   readonly methods: ReadonlyMap<string, ServedMethod>;
-  readonly state: { isStopped: boolean };
+  /** `lateCount` is the number of handlers that still run although their calls have ended. */
+  readonly state: { isStopped: boolean; lateCount: number };
 }
 
 /**
@@ -74,15 +68,14 @@ const finiteKey = Symbol.for('scalebus.finite');
 export function createRegistration(
   contract: ServiceContract,
   handlers: object,
-  options: RegisterOptions,
+  options: Resolved<typeof registerOptions>,
   shared: { readonly metrics: RpcMetrics; readonly tags: Readonly<Record<string, string>> },
 ): Registration {
-  checkRegisterOptions(options);
-  const id = options.id ?? 'default';
+  const { id } = options;
   checkRpcName('id', id);
   checkHandlers(contract, handlers);
   const methods = new Map<string, ServedMethod>();
-  const state = { isStopped: false };
+  const state = { isStopped: false, lateCount: 0 };
   for (const [name, definition] of Object.entries(contract.methods)) {
     const handler: unknown = Reflect.get(handlers, name);
     if (!isHandler(handler)) throw optionError(`handlers of ${contract.name}`, `give a function for ${name}`, handler);
@@ -94,7 +87,7 @@ export function createRegistration(
       ...readSchemas(definition),
       raw: definition.options.raw ?? false,
       idempotent: definition.options.idempotent ?? false,
-      keepAnswersMs: options.keepAnswersMs ?? dayMs,
+      keepAnswersMs: options.keepAnswersMs,
       keyScope: options.keyScope,
       isOpenEnded: (definition.kind === 'stream' || definition.kind === 'channel') && !(finiteKey in handler),
       state,
@@ -103,21 +96,8 @@ export function createRegistration(
       ...shared.metrics.served(contract.name, name),
     });
   }
-  const storesResponses = options.keepAnswersMs !== undefined;
-  return { contract, id, tags: { ...shared.tags, ...options.tags }, keepsAnswers: storesResponses, methods, state };
+  return { contract, id, tags: { ...shared.tags, ...options.tags }, methods, state };
 }
-
-function checkRegisterOptions(options: RegisterOptions): void {
-  checkOptionNames(options, optionNames, 'register');
-  checkInteger('keepAnswersMs', options.keepAnswersMs ?? dayMs, 1000, 30 * dayMs);
-  if (options.keyScope !== undefined) checkFunction('keyScope', options.keyScope);
-  const tagsError = options.tags === undefined ? undefined : findStringMapError('tags', options.tags);
-  if (tagsError !== undefined) throw tagsError;
-}
-
-const dayMs = 86_400_000;
-
-const optionNames: ReadonlySet<string> = new Set<keyof RegisterOptions>(['id', 'tags', 'keepAnswersMs', 'keyScope']);
 
 /** Rejects a handler that matches no method. A misspelt one would otherwise never be called, without any error. */
 function checkHandlers(contract: ServiceContract, handlers: object): void {

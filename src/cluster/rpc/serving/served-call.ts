@@ -186,6 +186,11 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
     return this.#method.isForwarder === true;
   }
 
+  /** Identifies the registration that serves the call. */
+  get registrationState(): ServedMethod['state'] {
+    return this.#method.state;
+  }
+
   get isLocal(): boolean {
     return this.#port.link === undefined;
   }
@@ -560,7 +565,7 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
 
   #markLate(): LateHandler {
     const retained = [this.#head.headers, this.stream?.listUnread() ?? this.#unvalidatedInput];
-    this.#late ??= new LateHandler(this.#shared, this.#toLateWork(retained));
+    this.#late ??= new LateHandler(this.#shared, this.#toLateWork(retained), this.#method.state);
     return this.#late;
   }
 

@@ -3,6 +3,7 @@ import { must } from '../../../base/assert.ts';
 import { bytesToBase64 } from '../../../base/base64.ts';
 import type { CancelToken } from '../../../base/cancel.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
+import { toKeyHeaders } from '../../../cluster/rpc/idempotency-key.ts';
 import { toJson } from '../../../base/plain-json.ts';
 import type { Secrets } from '../../../base/secrets.ts';
 import { textToBytes } from '../../../base/text.ts';
@@ -141,7 +142,7 @@ async function post(
   // The path and the query of a webhook URL often contain a token, so redact them from errors too.
   secrets.addWithWords(target.url.replace(/^\w+:\/\/[^/?]*/, ''));
   const headers: Record<string, string> = { 'content-type': 'application/json; charset=utf-8' };
-  if (settings.webhook !== undefined) headers['idempotency-key'] = notice.id;
+  if (settings.webhook !== undefined) Object.assign(headers, toKeyHeaders(notice.id));
   for (const [name, text] of Object.entries(settings.webhook?.headers ?? {})) {
     headers[name.toLowerCase()] = await resolveAndRedact(text);
   }

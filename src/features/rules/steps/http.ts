@@ -2,6 +2,7 @@ import { expectedOf } from '../../../config/field-errors.ts';
 import type { Shape } from '../../../config/field.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { toJson } from '../../../base/plain-json.ts';
+import { toKeyHeaders } from '../../../cluster/rpc/idempotency-key.ts';
 import type { HttpResponse } from '../api/rule-services.ts';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.ts';
 import type { FileField, FileMap } from '../fields/file-field.ts';
@@ -90,7 +91,7 @@ export async function sendRequest(
   const { method, timeoutMs } = target;
   const { body, headers } = encodeBody(value);
   const id = findActionId(context, message);
-  if (id !== undefined) headers['idempotency-key'] = encodeURI(id);
+  if (id !== undefined) Object.assign(headers, toKeyHeaders(encodeURI(id)));
   const { traceparent = '' } = message.headers;
   // Forward the W3C trace context only if it has the standard length and characters.
   if (/^[\da-f-]{55}$/.test(traceparent)) headers['traceparent'] = traceparent;

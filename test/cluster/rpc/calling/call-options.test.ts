@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
+import { callOptions, streamOptions } from '../../../../src/cluster/rpc/call-fields.ts';
+import { needsNoReading } from '../../../../src/cluster/rpc/calling/call-options.ts';
 import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.ts';
 import { resolveRpcOptions } from '../../../../src/cluster/rpc/rpc-options.ts';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
@@ -44,10 +46,11 @@ describe('the options of calls', () => {
   });
 
   const wrongOptions: readonly (readonly [options: unknown, message: RegExp])[] = [
-    [{ timeout: 5 }, /a call takes no option timeout; give timeoutMs, /],
-    [null, /the options of a call: give an object of .*, not null/],
-    [5, /the options of a call: .*, not 5/],
-    [{ timeoutMs: Number.NaN }, /timeoutMs: give milliseconds from 0 on, Infinity for no deadline, not NaN/],
+    [{ timout: '5s' }, /takes no option timout; did you mean timeout/],
+    [{ timeout: 5 }, /timeout: .* with a unit/],
+    [null, /the options of .*: give an object of .*, not null/],
+    [5, /the options of .*, not 5/],
+    [{ timeoutMs: Number.NaN }, /timeoutMs: .* not NaN/],
     [{ timeoutMs: -1 }, /timeoutMs: .* not -1/],
     [{ timeoutMs: '5' }, /timeoutMs: .* not '5'/],
     [{ signal: 5 }, /signal: give an AbortSignal, not 5/],
@@ -55,12 +58,12 @@ describe('the options of calls', () => {
     [{ headers: { n: 1 } }, /headers\.n: give a string, not 1/],
     [{ headers: { n: undefined } }, /headers\.n: give a string, not undefined/],
     [{ headers: { n: {} } }, /headers\.n: give a string, not an object/],
-    [{ headers: null }, /headers: give an object of strings, not null/],
-    [{ headers: ['a'] }, /headers: give an object of strings, not an array/],
+    [{ headers: null }, /headers: give an object .*, not null/],
+    [{ headers: ['a'] }, /headers: give an object .*, not an array/],
     [{ select: 'nearest' }, /select: give one of local-first, .* not 'nearest'/],
     [{ key: 5 }, /key: give a string, not 5/],
     [{ node: 5 }, /node: give a string, not 5/],
-    [{ tags: 'a' }, /tags: give an object of strings, not 'a'/],
+    [{ tags: 'a' }, /tags: give an object .*, not 'a'/],
   ];
 
   for (const [options, message] of wrongOptions) {
@@ -83,6 +86,47 @@ describe('the options of calls', () => {
       assert.deepEqual(caller.inFlight, { made: 0, served: 0 });
     });
   }
+
+  it('skip their reading only if that would change nothing', () => {
+    const values = [
+      0,
+      1.5,
+      -1,
+      Infinity,
+      Number.NaN,
+      '',
+      '2s',
+      null,
+      {},
+      { a: '' },
+      { a: 1 },
+      [],
+      new Map(),
+      AbortSignal.abort(),
+    ];
+    const names = [...Object.keys(callOptions.shape), 'timeout'];
+    const skipped = names.flatMap((name) => values.map((value) => ({ [name]: value }))).filter(needsNoReading);
+    assert.equal(skipped.length, 10);
+    for (const options of skipped) {
+      for (const declared of [callOptions, streamOptions]) assert.deepEqual(declared.read('a call', options), options);
+    }
+  });
+
+  it('show an interceptor the timeout in milliseconds, and let it set its own', async () => {
+    const seen: unknown[] = [];
+    const { rpc } = await cluster.add('intercepted', {
+      clientInterceptors: [
+        (outgoing, next) => {
+          seen.push(outgoing.options.timeoutMs);
+          return next({ ...outgoing, options: { ...outgoing.options, timeout: '1s' } });
+        },
+      ],
+    });
+    const limit = defineService('limit', { version: '1.0.0', methods: { read: call<void, number>() } });
+    rpc.register(limit, { read: (_input, context) => context.remainingMs() });
+    seen.push(await simulator.settle(rpc.client(limit).read(undefined, { timeout: '2s' }), 1000));
+    assert.deepEqual(seen, [2000, 1000]);
+  });
 
   it('refuses a credit and a concurrency of 0', async () => {
     const client = caller.client(echo);
@@ -165,10 +209,7 @@ describe('the options of calls', () => {
       () => caller.client(given('echo')),
       /contract: give what defineService returned, not 'echo'/,
     ],
-    'a misspelt option of a client': [
-      () => caller.client(echo, given({ timeout: 1 })),
-      /a client takes no option timeout/,
-    ],
+    'a misspelt option of a client': [() => caller.client(echo, given({ timout: 1 })), /client takes no option timout/],
     'a client that chooses nohow': [() => caller.client(echo, given({ select: 'x' })), /select: give one of/],
     'retries that are no number': [
       () => caller.client(echo, { retry: { attempts: Number.NaN } }),
@@ -209,7 +250,7 @@ describe('the options of calls', () => {
       [caller.whenAvailable(given('echo')), /contract: give what defineService returned/],
       [caller.whenAvailable(echo, given({ min: 2 })), /whenAvailable takes no option min/],
       [caller.whenAvailable(echo, { instancesMin: 9, timeoutMs: Number.NaN }), /timeoutMs: .* not NaN/],
-      [caller.invoke('echo', 'one', 1, given({ timeout: 1 })), /invoke takes no option timeout/],
+      [caller.invoke('echo', 'one', 1, given({ timout: 1 })), /invoke takes no option timout/],
       [caller.invoke('echo', 'one', 1, given({ cancel: AbortSignal.abort() })), /an AbortSignal as signal/],
       [caller.invoke(given(5), 'one', 1), /service: give the name of a service, not 5/],
       [caller.invoke('echo', 'one', 1, { timeoutMs: -1 }), /timeoutMs: .* not -1/],

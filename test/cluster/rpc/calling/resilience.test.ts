@@ -197,8 +197,8 @@ describe('calls at their limits', () => {
     const wanted = defineService('drift', { version: '1.4.0', methods: { read: raw } });
     const client = rpc.client(wanted);
     const others: readonly ServiceContract[] = [
-      defineService('drift', { version: '1.0.0', methods: { read: call<Uint8Array, Uint8Array>() } }),
-      defineService('drift', { version: '1.0.0', methods: { reed: raw } }),
+      defineService('drift', { version: '1.4.0', methods: { read: call<Uint8Array, Uint8Array>() } }),
+      defineService('drift', { version: '1.4.0', methods: { reed: raw } }),
       defineService('drift', { version: '2.0.0', methods: { read: raw } }),
     ];
     for (const [index, other] of others.entries()) {
@@ -209,7 +209,7 @@ describe('calls at their limits', () => {
     await simulator.runAsync(100);
     assert.deepEqual(told, [
       'method read is not raw there',
-      'method read is not served by version 1.0.0',
+      'method read is not served by version 1.4.0',
       'version 2.0.0 is served, 1.4.0 is expected',
     ]);
     assert.equal(await settle(client.read(new Uint8Array(1)).catch(codeOf)), 'incompatible');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { lastValueFrom } from 'rxjs';
-import { type LogFields, silentLogger } from '../../../../src/base/logger.ts';
-import { call, defineService, stream } from '../../../../src/cluster/rpc/contract.ts';
+import { type ClusterError, mayHaveRun } from '../../../../src/base/errors.ts';
+import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.ts';
 import { satisfiesVersion } from '../../../../src/cluster/rpc/machine/versions.ts';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
 import type { ServiceRegistration } from '../../../../src/cluster/rpc/rpc-manager.ts';
@@ -10,10 +10,18 @@ import { MemoryRpc } from '../../../testing/scenarios/rpc/memory-rpc.ts';
 import { Simulator } from '../../../../src/testing/simulator.ts';
 
 const shop = (version: string) =>
-  defineService('shop', { version, methods: { get: call<void, string>(), list: stream<void, string>() } });
+  defineService('shop', {
+    version,
+    methods: { get: call<void, string>(), list: stream<void, string>(), echo: channel(), note: oneWay() },
+  });
 
 function serve(rpc: NodeRpc, version: string): ServiceRegistration {
-  return rpc.register(shop(version), { get: () => version, list: () => [version] });
+  return rpc.register(shop(version), {
+    get: () => version,
+    list: () => [version],
+    echo: (items) => items,
+    note: () => undefined,
+  });
 }
 
 describe('the versions of a contract', () => {
@@ -40,14 +48,11 @@ describe('the versions of a contract', () => {
     let simulator: Simulator;
     let cluster: MemoryRpc;
     let caller: NodeRpc;
-    let warnings: (LogFields | undefined)[];
     const settle = <T>(work: Promise<T>): Promise<T> => simulator.settle(work, 20_000);
 
     async function start(options: RpcOptions = {}): Promise<void> {
-      warnings = [];
       simulator = new Simulator({ seed: 1 });
-      const logger = { ...silentLogger, warn: (_text: string, fields?: LogFields) => void warnings.push(fields) };
-      cluster = new MemoryRpc(simulator, simulator.random, { logger });
+      cluster = new MemoryRpc(simulator, simulator.random);
       caller = (await cluster.add('caller', options)).rpc;
     }
 
@@ -73,61 +78,65 @@ describe('the versions of a contract', () => {
       assert.deepEqual([await versionsFor('1.1.0'), await versionsFor('1.0.0')], [['1.1.0'], ['1.0.0', '1.1.0']]);
       serve(caller, '1.0.0');
       assert.deepEqual(await versionsFor('1.1.0'), ['1.1.0'], 'the version counts more than the own node');
-      assert.deepEqual(warnings, []);
     });
 
-    it('send it to an old server while there is no other, and name both versions once', async () => {
-      await start();
-      await addServer('old', '1.0.0');
-      const fallback = { service: 'shop', expected: '1.1.0', served: '1.0.0' };
-      assert.deepEqual(await versionsFor('1.1.0'), ['1.0.0']);
-      assert.deepEqual([warnings, caller.listVersionFallbacks()], [[{ ...fallback, node: 'old' }], [fallback]]);
-      const newer = await addServer('new', '1.1.0');
-      assert.deepEqual([await versionsFor('1.1.0'), caller.listVersionFallbacks()], [['1.1.0'], []]);
-      newer.stop();
-      await simulator.runAsync(100);
-      assert.deepEqual([await versionsFor('1.1.0'), warnings.length], [['1.0.0'], 2]);
-    });
-
-    for (const [how, callOld] of Object.entries({
-      'a call that names an old node': () => caller.client(shop('1.1.0')).get(undefined, { node: 'old' }),
-      '`callAll`': () => caller.callAll(shop('1.1.0'), 'get', undefined),
-    })) {
-      it(`warn once of ${how} while a new server is reachable, with a notice until the old one has gone`, async () => {
+    const incompatible = { code: 'incompatible', message: /1\.0\.0 is served, 1\.1\.0 is.*deploy the server before/ };
+    const ways: Readonly<Record<string, () => Promise<unknown>>> = {
+      call: () => caller.client(shop('1.1.0')).get(),
+      stream: () => Array.fromAsync(caller.client(shop('1.1.0')).list()),
+      channel: () => Array.fromAsync(caller.client(shop('1.1.0')).echo([1])),
+      'one-way call': () => caller.client(shop('1.1.0')).note(),
+      'call by name with a version': () => caller.invoke('shop', 'get', undefined, { version: '1.1.0' }),
+      'stream by name with a version': () =>
+        Array.fromAsync(caller.invokeStream('shop', 'list', undefined, { version: '1.1.0' })),
+      wait: () => caller.whenAvailable(shop('1.1.0')),
+    };
+    for (const [way, make] of Object.entries(ways)) {
+      it(`fail a ${way} while only older servers run, on this node or another`, async () => {
         await start();
-        const old = await addServer('old', '1.0.0');
+        await addServer('old', '1.0.0');
+        await assert.rejects(settle(make()), incompatible);
+        serve(caller, '1.0.0');
+        await assert.rejects(settle(make()), incompatible);
+        await assert.rejects(settle(make()), (error: ClusterError) => !mayHaveRun(error));
+        assert.deepEqual(caller.instances(shop('1.1.0')), []);
         await addServer('new', '1.1.0');
-        await settle<unknown>(callOld());
-        await addServer('other', '1.1.0');
-        await settle<unknown>(callOld());
-        const fallback = { service: 'shop', expected: '1.1.0', served: '1.0.0' };
-        assert.deepEqual([warnings, caller.listVersionFallbacks()], [[{ ...fallback, node: 'old' }], [fallback]]);
-        old.stop();
-        await simulator.runAsync(100);
-        assert.deepEqual(caller.listVersionFallbacks(), []);
+        await settle(make());
       });
     }
 
-    it('end the notice when the link to a new server is back', async () => {
-      await start();
+    it('fail a call that names an old node, and report the old nodes that `callAll` has missed', async () => {
+      await start({ strictVersions: true });
+      await addServer('old', '1.0.0');
+      await addServer('new', '1.1.0');
+      await assert.rejects(settle(caller.client(shop('1.1.0')).get(undefined, { node: 'old' })), incompatible);
+      const results = await settle(caller.callAll(shop('1.1.0'), 'get', undefined));
+      assert.deepEqual(
+        results.map((one) => (one.kind === 'value' ? one.value : one.error.code)),
+        ['incompatible', '1.1.0'],
+      );
+      assert.equal(await settle(caller.invoke('shop', 'get', undefined, { node: 'old' })), '1.0.0');
+    });
+
+    it('do not fall back to an old server while the link to the new one is down', async () => {
+      await start({ retry: { attempts: 1 } });
       await addServer('old', '1.0.0');
       await addServer('new', '1.1.0');
       cluster.hub.drop('caller', 'new');
-      assert.equal(await settle(caller.client(shop('1.1.0')).get()), '1.0.0');
-      assert.equal(caller.listVersionFallbacks().length, 1);
-      await simulator.runAsync(2000);
-      assert.deepEqual(caller.listVersionFallbacks(), []);
+      await assert.rejects(settle(caller.client(shop('1.1.0')).get()), (error: ClusterError) => !mayHaveRun(error));
     });
 
-    it('refuse that with `strictVersions`, but not for a call by name', async () => {
-      await start({ strictVersions: true });
-      await addServer('old', '1.0.0');
-      await assert.rejects(caller.client(shop('1.1.0')).get(), { code: 'incompatible', message: /1\.0\.0.*1\.1\.0/ });
-      await assert.rejects(settle(caller.whenAvailable(shop('1.1.0'))), { code: 'incompatible' });
-      assert.deepEqual(caller.instances(shop('1.1.0')), []);
-      await addServer('new', '1.1.0');
-      assert.deepEqual(await versionsFor('1.1.0'), ['1.1.0']);
-      assert.equal(await settle(caller.invoke('shop', 'get', undefined, { node: 'old' })), '1.0.0');
+    it('let built-in services of two releases call each other in both directions', async () => {
+      await start();
+      const builtIn = (version: string) =>
+        defineService('scalebus.sample', { version, methods: { get: call<void, string>() } });
+      const { rpc: older } = await cluster.add('older');
+      older.register(builtIn('1.0.0'), { get: () => 'older' });
+      caller.register(builtIn('1.3.0'), { get: () => 'newer' });
+      await simulator.runAsync(100);
+      assert.equal(await settle(caller.client(builtIn('1.3.0')).get(undefined, { node: 'older' })), 'older');
+      assert.equal(await settle(older.client(builtIn('1.0.0')).get(undefined, { node: 'caller' })), 'newer');
+      assert.equal(caller.instances(builtIn('1.3.0')).length, 2);
     });
   });
 });

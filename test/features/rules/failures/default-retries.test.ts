@@ -21,6 +21,7 @@ describe('an action without retry', () => {
       await site.send('m', 20, 31_000);
       assert.deepEqual(site.bodies, range(21).map(String));
       assert.equal(new Set(site.attempts.map(({ headers }) => headers['idempotency-key'])).size, 21);
+      assert.ok(site.attempts.every(({ headers }) => headers['scalebus-idempotency'] === 'optional'));
       assert.deepEqual([site.warnings(), await site.letters()], [[], []]);
     });
   }

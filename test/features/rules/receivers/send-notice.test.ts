@@ -44,6 +44,7 @@ describe('the receiver types', () => {
     const { request, body } = await send(`webhook: { ${url}, headers: { Token: '\${RULE_T}' } }`, ok(''), 'x');
     assert.deepEqual(body, { receiver: 'r', title: 't', text: 'x', alarms: [] });
     assert.deepEqual([request?.headers['token'], request?.headers['idempotency-key']], ['of-RULE_T', 'i']);
+    assert.equal(request?.headers['scalebus-idempotency'], 'optional');
   });
 
   it('escape the control characters of Slack', async () => {
