@@ -17,6 +17,8 @@ describe('the NestJS entries of the package', () => {
       .flatMap(({ text }) => [...text.matchAll(/^import \{([^}]*)\} from "scalebus"/gm)])
       .flatMap(([, list = '']) => list.replaceAll(/ as \w+/g, '').match(/\w+/g) ?? []);
     assert.ok(names.includes('ClusterError'));
+    // A copy of the class would fail the `instanceof` of a program.
+    for (const { text } of outputFiles) assert.doesNotMatch(text, /ClusterError\w* = class/);
     assert.deepEqual(
       names.filter((name) => !(name in scalebus)),
       [],

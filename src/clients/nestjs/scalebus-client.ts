@@ -2,17 +2,23 @@ import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microser
 import { defer, firstValueFrom } from 'rxjs';
 import { utf8Length } from '../../base/text.ts';
 import { endsInTime } from '../../base/time/waiting.ts';
+import type { Given } from '../../config/field.ts';
+import { duration } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
 import { EmitQueue } from './emit-queue.ts';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.ts';
+import { nodeField } from './node-field.ts';
+
+const clientOptions = methodOptions({
+  /** A running node. Closing the client does not stop it. */
+  node: nodeField,
+  /** Time for all responses to one `send`. Give `timeoutMs: Infinity` for endless streams. */
+  timeoutMs: duration({ max: Infinity, hasFractions: true, defaultValue: '30s' }),
+});
 
 /** Options of `ScalebusClient`. */
-export interface ScalebusClientOptions {
-  /** A running node. Closing the client does not stop it. */
-  readonly node: ClusterNode;
-  /** Time for all responses to one `send`, in milliseconds. Give `Infinity` for endless streams. @defaultValue 30000 */
-  readonly timeoutMs?: number;
-}
+export interface ScalebusClientOptions extends Given<typeof clientOptions> {}
 
 const closeTimeoutMs = 10_000;
 
@@ -22,8 +28,9 @@ export class ScalebusClient extends ClientProxy {
   readonly #timeoutMs: number;
   readonly #emits = new EmitQueue(() => this.#node.parts.clock);
 
-  constructor({ node, timeoutMs = 30_000 }: ScalebusClientOptions) {
+  constructor(options: ScalebusClientOptions) {
     super();
+    const { node, timeoutMs } = clientOptions.read('ScalebusClient', options);
     this.#node = node;
     this.#timeoutMs = timeoutMs;
   }

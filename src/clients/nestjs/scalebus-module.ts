@@ -8,7 +8,9 @@ import {
 } from '@nestjs/core';
 import type { ServiceContract } from '../../cluster/rpc/contract.ts';
 import type { ClientOptions } from '../../cluster/rpc/rpc-manager.ts';
-import { ClusterError } from '../../base/errors.ts';
+import type { Given } from '../../config/field.ts';
+import { boolean, callback, choice, data, having } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
 import { createNode } from '../../node/create-node.ts';
 import type { NodeOptions } from '../../node/options/node-options.ts';
@@ -16,16 +18,26 @@ import { clientToken, nodeToken } from './decorators.ts';
 import { Enhancers } from './enhancers.ts';
 import { ProviderBindings } from './provider-bindings.ts';
 
-/** Options of the module itself. */
-export interface ScalebusModuleOptions {
+const rootOptions = methodOptions({
   /**
    * Confirms that the guards, interceptors, pipes and exception filters of handlers are meant for them.
    * @defaultValue they run too, but those of controllers are logged at startup
    */
-  readonly enhancers?: true;
-  /** Global guards, interceptors, pipes and exception filters run for the handlers too. They must not expect HTTP. @defaultValue false */
-  readonly globalEnhancers?: boolean;
-}
+  enhancers: choice([true], { expected: "true or nothing; let an enhancer for HTTP pass when getType() is 'rpc'" }),
+  /** Global guards, interceptors, pipes and exception filters run for the handlers too. They must not expect HTTP. */
+  globalEnhancers: boolean({ defaultValue: false }),
+});
+
+/** NestJS checks `imports` and `inject` itself. */
+const asyncOptions = methodOptions({
+  ...rootOptions.shape,
+  imports: data(),
+  inject: data(),
+  useFactory: having(callback(), { required: true }),
+});
+
+/** Options of the module itself. */
+export interface ScalebusModuleOptions extends Given<typeof rootOptions> {}
 
 /** Options of `forRootAsync`: a factory for the node's options, and what it needs. */
 export type ScalebusAsyncOptions = ScalebusModuleOptions &
@@ -60,22 +72,16 @@ const drainModule: DynamicModule = {
 export class ScalebusModule {
   /** Import this once, in the root module. It takes the options of `createNode`, or a node such as a simulated one. */
   static forRoot(options: NodeOptions | ClusterNode, moduleOptions: ScalebusModuleOptions = {}): DynamicModule {
-    return this.forRootAsync({ ...moduleOptions, useFactory: () => options });
+    return this.forRootAsync({
+      ...rootOptions.read('ScalebusModule.forRoot', moduleOptions),
+      useFactory: () => options,
+    });
   }
 
   /** Like `forRoot`, with options that come from other providers. */
-  static forRootAsync({
-    imports = [],
-    inject = [],
-    useFactory,
-    enhancers,
-    globalEnhancers = false,
-  }: ScalebusAsyncOptions): DynamicModule {
-    const given: unknown = enhancers;
-    if (given !== undefined && given !== true) {
-      const text = "option enhancers: give true or omit it; let an enhancer for HTTP pass when getType() is 'rpc'";
-      throw new ClusterError('invalid-options', text);
-    }
+  static forRootAsync(options: ScalebusAsyncOptions): DynamicModule {
+    const { enhancers, globalEnhancers } = asyncOptions.read('ScalebusModule.forRootAsync', options);
+    const { imports = [], inject = [], useFactory } = options;
     return {
       module: this,
       global: true,

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { isDeepStrictEqual } from 'node:util';
 import { Controller, type INestMicroservice, ParseIntPipe } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { NestApplicationContext, NestFactory } from '@nestjs/core';
 import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
 import { finalize, lastValueFrom, NEVER, type Observable, range, toArray } from 'rxjs';
 import type { BusEvent, CallContext, ClusterNode } from '../../../src/index.ts';
@@ -17,6 +18,12 @@ import { SimCluster } from '../../../src/testing/index.ts';
 class Orders {
   readonly seen: unknown[] = [];
   gate: Promise<void> = Promise.resolve();
+
+  seenAtDestroy: unknown[] | undefined;
+
+  onModuleDestroy(): void {
+    this.seenAtDestroy = [...this.seen];
+  }
 
   @MessagePattern({ role: 'math', cmd: 'count' })
   count(@Payload(ParseIntPipe) last: number): Observable<number> {
@@ -63,6 +70,7 @@ class Orders {
 describe('the NestJS transport', () => {
   let cluster: SimCluster;
   let client: ScalebusClient;
+  let strategy: ScalebusServer;
   beforeEach(async () => {
     cluster = new SimCluster(1, ['one', 'two', 'client']);
     await cluster.startAll();
@@ -70,7 +78,7 @@ describe('the NestJS transport', () => {
   });
 
   async function serve(name: string, options: Omit<ScalebusServerOptions, 'node'> = {}): Promise<INestMicroservice> {
-    const strategy = new ScalebusServer({ node: cluster.node(name), ...options });
+    strategy = new ScalebusServer({ node: cluster.node(name), ...options });
     const app = await NestFactory.createMicroservice(
       { module: Object, controllers: [Orders] },
       { strategy, logger: false },
@@ -289,14 +297,81 @@ describe('the NestJS transport', () => {
     await cluster.settle(stopping);
   });
 
+  it('lets running and queued handlers finish before the providers are destroyed', async () => {
+    const app = await serve('one', { concurrency: 1 });
+    const orders = app.get(Orders);
+    const gate = Promise.withResolvers<void>();
+    orders.gate = gate.promise;
+    const response = lastValueFrom(client.send('slow', 1));
+    for (const order of [1, 2]) await all(client.emit('order created', order));
+    const closing = app.close();
+    await cluster.pass(5000);
+    assert.equal(orders.seenAtDestroy, undefined);
+    gate.resolve();
+    await cluster.settle(closing, 100);
+    assert.deepEqual([await cluster.settle(response), orders.seenAtDestroy], ['done', ['begun', 1, 2]]);
+  });
+
+  it('waits for a handler whose caller has gone, until the grace period ends', async () => {
+    const app = await serve('one', { gracePeriod: '3s' });
+    const orders = app.get(Orders);
+    orders.gate = new Promise(() => undefined);
+    const subscription = client.send('slow', 1).subscribe();
+    await cluster.pass(100);
+    subscription.unsubscribe();
+    const closing = app.close();
+    await cluster.pass(2900);
+    assert.equal(orders.seenAtDestroy, undefined);
+    await cluster.settle(closing, 200);
+  });
+
+  it('finishes its handlers first through the module, if NestJS closes it only after the providers', async () => {
+    const node = cluster.node('one');
+    const root = { module: Object, imports: [ScalebusModule.forRoot(node)], controllers: [Orders] };
+    const app = await NestFactory.createMicroservice(root, { strategy: new ScalebusServer({ node }), logger: false });
+    await app.listen();
+    await cluster.pass(100);
+    const orders = app.get(Orders);
+    const gate = Promise.withResolvers<void>();
+    orders.gate = gate.promise;
+    await all(client.emit('order created', 1));
+    // A signal runs this sequence, and so does the `close` of a hybrid application.
+    const closing = NestApplicationContext.prototype.close.call(app);
+    await cluster.pass(1000);
+    gate.resolve();
+    await cluster.settle(closing);
+    assert.deepEqual(orders.seenAtDestroy, [1]);
+  });
+
+  it('runs each handler inside the start hook, and the end hook once after it', async () => {
+    await serve('one');
+    const storage = new AsyncLocalStorage<string>();
+    const ended: unknown[] = [];
+    strategy.setOnProcessingStartHook((_id, _context, done) => storage.run('span', done));
+    strategy.setOnProcessingEndHook((id) => void ended.push([id, storage.getStore()]));
+    await all(client.send({ cmd: 'count', role: 'math' }, 3));
+    await assert.rejects(all(client.send('break', 1)));
+    await all(client.emit('broken', 1));
+    const subscription = client.send('wait', 1).subscribe();
+    await cluster.pass(100);
+    assert.equal(ended.length, 3);
+    subscription.unsubscribe();
+    await cluster.pass(100);
+    assert.deepEqual(
+      ended,
+      Array.from({ length: 4 }, () => [Symbol.for('scalebus'), 'span']),
+    );
+  });
+
   it('finishes queued events when it is closed, and then accepts nothing', async () => {
     const app = await serve('one');
     const orders = app.get(Orders);
     let open = (): void => undefined;
     orders.gate = new Promise((resolve) => (open = resolve));
     for (const order of [1, 2, 3]) await all(client.emit('order created', order));
-    await app.close();
+    const closing = app.close();
     open();
+    await cluster.settle(closing);
     await cluster.pass(100);
     await all(client.emit('order created', 4));
     assert.deepEqual(orders.seen, [1, 2, 3]);
