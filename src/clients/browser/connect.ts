@@ -175,7 +175,12 @@ class Client implements BrowserClient {
   }
 
   async *#readMany(request: object, closed: CancelToken, options?: BrowserCallOptions): AsyncGenerator {
-    yield* requestStream(this.#requireLink('stream', options, 'node', 'version', ...waitNames), request, closed, options);
+    yield* requestStream(
+      this.#requireLink('stream', options, 'node', 'version', ...waitNames),
+      request,
+      closed,
+      options,
+    );
   }
 
   service<Methods extends ContractMethods>({

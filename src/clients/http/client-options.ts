@@ -2,6 +2,7 @@
 import { timeToText } from '../../base/date-text.ts';
 import type { ClusterError } from '../../base/errors.ts';
 import { isRecord } from '../../config/field-errors.ts';
+import { keyLengthMax } from '../../cluster/rpc/call-fields.ts';
 import { callback, duration, either, text } from '../../config/kinds.ts';
 import { methodOptions, signal } from '../../config/method-options.ts';
 import { findGivenDurationMs, findTimeMs } from '../../config/units.ts';
@@ -37,3 +38,13 @@ function toSentValue(value: unknown): unknown {
   if (durationMs !== undefined) return `${Math.ceil(durationMs)}ms`;
   return timeMs === undefined ? value : timeToText(timeMs);
 }
+
+export const clientCallOptions = methodOptions({
+  /** A repeated call with this key gets the response of the first. The cluster needs a registry. */
+  idempotencyKey: text({
+    max: keyLengthMax,
+    // It must reach the console unchanged in an HTTP header.
+    pattern: /^[!#-~](?:[ -~]*[!#-~])?$/,
+    expected: `1 to ${keyLengthMax} ASCII characters, without spaces or quotes around them`,
+  }),
+});

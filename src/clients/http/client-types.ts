@@ -1,12 +1,8 @@
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from '../../cluster/bus/api.ts';
-import { keyLengthMax } from '../../cluster/rpc/call-fields.ts';
 import type { ServiceContract } from '../../cluster/rpc/contract.ts';
-import type { Given } from '../../config/field.ts';
-import { text } from '../../config/kinds.ts';
-import { methodOptions } from '../../config/method-options.ts';
 import type { Duration } from '../../config/units.ts';
 import type { Given } from '../../config/field.ts';
-import type { clientOptions, workOptions } from './client-options.ts';
+import type { clientCallOptions, clientOptions, workOptions } from './client-options.ts';
 import type { JobInfo, JobOptions, JobStart, NewJobRun, TypedJobStart } from '../../features/jobs/api.ts';
 import type { JobContract } from '../../features/jobs/define-job.ts';
 import type { WorkTask } from '../../features/workers/api.ts';
@@ -78,16 +74,6 @@ export interface ClientTask extends WorkTask {
 
 /** Options of `work`. */
 export interface WorkOptions extends Given<typeof workOptions> {}
-
-export const clientCallOptions = methodOptions({
-  /** A repeated call with this key gets the response of the first. The cluster needs a registry. */
-  idempotencyKey: text({
-    max: keyLengthMax,
-    // It must reach the console unchanged in an HTTP header.
-    pattern: /^[!#-~](?:[ -~]*[!#-~])?$/,
-    expected: `1 to ${keyLengthMax} ASCII characters, without spaces or quotes around them`,
-  }),
-});
 
 /** Options of `call`. */
 export interface ClientCallOptions extends Given<typeof clientCallOptions> {}

@@ -5,7 +5,8 @@ import { toSentOptions } from './client-options.ts';
 import type { JobStart } from '../../features/jobs/api.ts';
 import type { JobContract } from '../../features/jobs/define-job.ts';
 import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
-import { clientCallOptions, type ClusterClient, type ClusterClientOptions } from './client-types.ts';
+import { clientCallOptions } from './client-options.ts';
+import type { ClusterClient, ClusterClientOptions } from './client-types.ts';
 import { ClientWorker } from './client-worker.ts';
 import { ConsoleRequests, toBody } from './console-requests.ts';
 
