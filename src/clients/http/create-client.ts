@@ -1,11 +1,10 @@
 import { markAsMayHaveRun, ClusterError, withoutCode } from '../../base/errors.ts';
 import { optionError } from '../../base/option-checks.ts';
 import { utf8Length } from '../../base/text.ts';
-import { toSentOptions } from './client-options.ts';
 import type { JobStart } from '../../features/jobs/api.ts';
 import type { JobContract } from '../../features/jobs/define-job.ts';
 import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.ts';
-import { clientCallOptions } from './client-options.ts';
+import { clientCallOptions, toSentOptions } from './client-options.ts';
 import type { ClusterClient, ClusterClientOptions } from './client-types.ts';
 import { ClientWorker } from './client-worker.ts';
 import { ConsoleRequests, toBody } from './console-requests.ts';
