@@ -142,13 +142,21 @@ export class RpcClients implements PoolContext {
    */
   findByName(service: string, name: string, version?: string): ClientMethod {
     if (this.stopReason !== undefined) throw new ClusterError('stopped', this.stopReason, { ran: false });
-    const served = this.instances(service).map((instance) => instance.service);
-    const removed = served.length === 0 ? this.#removedContracts.get(service) : undefined;
-    const withMethod = (removed === undefined ? served : [removed]).filter((one) => one.methods[name] !== undefined);
-    const found =
-      withMethod.find((one) => version === undefined || satisfiesVersion(one.version, version)) ?? withMethod[0];
-    if (found === undefined) throw noteFailedCall(service, explainNoMethod(service, name, served, version));
+    const suitable = this.instances(service).find(
+      ({ service: one }) =>
+        one.methods[name] !== undefined && (version === undefined || satisfiesVersion(one.version, version)),
+    );
+    const found = suitable?.service ?? this.#describeUnsuitable(service, name, version);
     return this.findMethod(version === undefined ? { ...found, hash: noHash } : { ...found, version }, name);
+  }
+
+  /** Finds a contract with the method among the other versions, or that of the last instance, so that a call can wait. */
+  #describeUnsuitable(service: string, name: string, version: string | undefined): ServiceDescription {
+    const served = this.instances(service).map((instance) => instance.service);
+    const known = served.length === 0 ? [this.#removedContracts.get(service)] : served;
+    const found = known.find((one) => one?.methods[name] !== undefined);
+    if (found === undefined) throw noteFailedCall(service, explainNoMethod(service, name, served, version));
+    return found;
   }
 
   /**
