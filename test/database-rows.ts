@@ -32,6 +32,19 @@ export const plainOrder = {
   scan: Buffer.from('hi'),
 };
 
+/** The fields of `Order` that can be sent without a schema or a registration. */
+export class Row {
+  readonly lines = [{ tax: Decimal128.fromString('0.19') }];
+  readonly term: { days: number; hours: number } = getTypeParser(builtins.INTERVAL)('3 days 04:00:00');
+  readonly pause: object = getTypeParser(builtins.INTERVAL)('00:00:00');
+  readonly at = new Date(5000);
+  readonly scan = Buffer.from('hi');
+  readonly describe = (): string => this.at.toISOString();
+}
+
+const { id: _id, total: _total, ...rowFields } = plainOrder;
+export const plainRow = rowFields;
+
 export class Price {
   readonly amount: Decimal;
 

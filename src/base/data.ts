@@ -1,7 +1,7 @@
 /**
  * Defines which values are *data*, which every codec can carry and every node may receive: plain objects (of no class),
- * arrays, strings, numbers, bigints, booleans, null, undefined, Date, Map, Set, ArrayBuffer, DataView and typed arrays,
- * and nothing else.
+ * arrays, strings, numbers, bigints, booleans, null, undefined, Date, Map, Set, ArrayBuffer, DataView, typed arrays,
+ * URL and the types of Temporal, and nothing else.
  *
  * Objects of another realm are data too. Scripts run by `node:vm` create them, and so does every Node function that a
  * Jest test calls. Codecs know only the classes of this realm, so `toDataOfThisRealm` copies such objects first. With a
@@ -53,87 +53,86 @@ export function cloneData(value: unknown, replace?: Replacer): unknown {
 /** The result of `toDataOfThisRealm` for a value that is not data. */
 export const notData: unique symbol = Symbol('not data');
 
-/** Says whether there is a `Map` in a value that is data. Plain MessagePack maps can carry all other values. */
-export function hasMap(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  if (value instanceof Map) return true;
-  // Return early, because a loop over the keys of a typed array visits each byte, at 0.1 us each.
-  if (ArrayBuffer.isView(value)) return false;
-  if (Array.isArray(value) || value instanceof Set) {
-    for (const item of value) if (hasMap(item)) return true;
-    return false;
-  }
-  for (const key in value) if (hasMap(Reflect.get(value, key))) return true;
-  return false;
+/** Maximum size of a bigint. The time to decode one grows faster than its length. */
+export const bigintBitsMax = 8000;
+const bigintMax = 2n ** BigInt(bigintBitsMax);
+
+/** Says whether a bigint is small enough to be data. */
+export function isDataBigint(value: bigint): boolean {
+  return value < bigintMax && -value < bigintMax;
 }
-
-let checkedMapCount = 0;
-
-/**
- * The number of times that `isData` has met a `Map`. A codec reads this counter before and after it validates a value.
- * If the counter is unchanged, the value has no `Map`, and the codec can skip the second traversal by `hasMap`.
- */
-export function countCheckedMaps(): number {
-  return checkedMapCount;
-}
-
-/**
- * Lets a codec enforce its limits on the length of field names and on the number of fields in an object. It throws if
- * the codec cannot encode the field. `count` is the number of fields so far, including this one. To keep the common
- * case fast, it is called only if `count` or the length of `name` exceeds `fieldCheckThreshold`.
- */
-export type CheckFieldLimits = (name: string, count: number) => void;
-
-const fieldCheckThreshold = 1024;
 
 /**
  * Says whether a value is data of this realm, with `depth` objects around it. This is the fast check: it builds no
  * paths and allocates nothing.
  */
-export function isData(value: unknown, depth: number, checkFieldLimits?: CheckFieldLimits): boolean {
-  const type = typeof value;
-  if (type !== 'object') return type !== 'function' && type !== 'symbol';
-  return value === null || (depth < dataDepthMax && isDataObject(value as object, depth + 1, checkFieldLimits));
+export function isData(value: unknown, depth: number): boolean {
+  if (typeof value === 'object') return value === null || (depth < dataDepthMax && isDataObject(value, depth + 1));
+  return typeof value === 'bigint' ? isDataBigint(value) : typeof value !== 'function' && typeof value !== 'symbol';
 }
 
-function isDataObject(value: object, depth: number, checkFieldLimits: CheckFieldLimits | undefined): boolean {
+function isDataObject(value: object, depth: number): boolean {
   if (Array.isArray(value)) {
-    for (let index = 0; index < value.length; index += 1) {
-      if (!isData(value[index], depth, checkFieldLimits)) return false;
-    }
+    for (let index = 0; index < value.length; index += 1) if (!isData(value[index], depth)) return false;
     return true;
   }
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return isBuiltInData(value, depth, checkFieldLimits);
-  const record = value as Readonly<Record<string, unknown>>;
-  let count = 0;
-  for (const key in record) {
-    count += 1;
-    if (count > fieldCheckThreshold || key.length > fieldCheckThreshold) checkFieldLimits?.(key, count);
-    // An own key `__proto__` would change the prototype of the object that a receiver builds.
-    if (key === '__proto__' || !isData(record[key], depth, checkFieldLimits)) return false;
-  }
+  if (!isRecordOfThisRealm(value)) return isBuiltInData(value, depth);
+  // An own key `__proto__` would change the prototype of the object that a receiver builds.
+  for (const key in value) if (key === '__proto__' || !isData(value[key], depth)) return false;
   return true;
 }
 
-function isBuiltInData(value: object, depth: number, checkFieldLimits: CheckFieldLimits | undefined): boolean {
+function isRecordOfThisRealm(value: object): value is Readonly<Record<string, unknown>> {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null;
+}
+
+function isBuiltInData(value: object, depth: number): boolean {
   if (value instanceof Map) {
-    checkedMapCount += 1;
     // Iterating over the entries would allocate an array for each.
-    for (const key of value.keys()) if (!isData(key, depth, checkFieldLimits)) return false;
-    for (const item of value.values()) if (!isData(item, depth, checkFieldLimits)) return false;
+    for (const key of value.keys()) if (!isData(key, depth)) return false;
+    for (const item of value.values()) if (!isData(item, depth)) return false;
     return true;
   }
   if (value instanceof Set) {
-    for (const item of value) if (!isData(item, depth, checkFieldLimits)) return false;
+    for (const item of value) if (!isData(item, depth)) return false;
     return true;
   }
   return (
     value instanceof DateType ||
     value instanceof TypedArray ||
     value instanceof ArrayBuffer ||
-    value instanceof DataView
+    value instanceof DataView ||
+    isStringLike(value)
   );
+}
+
+/** A URL, or a value of Temporal. Nodes exchange it as it is, and everything else gets its string. */
+export interface StringLike {
+  readonly [Symbol.toStringTag]: string;
+  toJSON(): string;
+}
+
+const stringLikeTags: ReadonlySet<unknown> = new Set([
+  'URL',
+  'Temporal.Instant',
+  'Temporal.ZonedDateTime',
+  'Temporal.PlainDateTime',
+  'Temporal.PlainDate',
+  'Temporal.PlainTime',
+  'Temporal.PlainYearMonth',
+  'Temporal.PlainMonthDay',
+  'Temporal.Duration',
+]);
+
+/** Goes by the tag, which other realms and the polyfills of Temporal have too. */
+export function isStringLike(value: unknown): value is StringLike {
+  return typeof value === 'object' && value !== null && stringLikeTags.has(Reflect.get(value, Symbol.toStringTag));
+}
+
+/** Returns the string of a `StringLike`, which is ISO 8601 for Temporal, and any other value unchanged. */
+export function stringLikeToString(value: unknown): unknown {
+  return isStringLike(value) ? value.toJSON() : value;
 }
 
 /** Copies a value into this realm, or returns `notData`. */
@@ -153,6 +152,7 @@ function isPlainObjectValue(value: unknown): value is object {
 }
 
 function copyBuiltIn(value: object, depth: number, replace?: Replacer): unknown {
+  if (isStringLike(value)) return value;
   if (isMap(value)) {
     // Spreading turns each entry into a `[key, value]` array, and copying that array adds the one level of nesting that
     // the map should count for. So `depth` is not incremented here.
@@ -170,10 +170,11 @@ function copyBuiltIn(value: object, depth: number, replace?: Replacer): unknown 
 
 function copyItems(items: readonly unknown[], depth: number, replace?: Replacer): unknown {
   const copy: unknown[] = [];
-  for (const item of items) {
-    const itemCopy = copyData(item, depth, replace);
+  for (let index = 0; index < items.length; index += 1) {
+    const itemCopy = copyData(items[index], depth, replace);
     if (itemCopy === notData) return notData;
-    copy.push(itemCopy);
+    if (itemCopy !== undefined || index in items) copy.push(itemCopy);
+    else copy.length += 1;
   }
   return copy;
 }
@@ -199,7 +200,8 @@ function createViewInThisRealm(view: ArrayBufferView, bytes = view): unknown {
   const { buffer, byteOffset, byteLength } = bytes;
   const name = typedArrayName(view);
   if (name === undefined) return new DataView(buffer, byteOffset, byteLength);
-  const type = typedArrays[name];
+  // It is not in the table, because this file also loads in browsers without it.
+  const type = name === 'Float16Array' ? Float16Array : typedArrays[name];
   return type === undefined ? notData : new type(buffer, byteOffset, byteLength / type.BYTES_PER_ELEMENT);
 }
 
@@ -243,7 +245,7 @@ interface FoundError {
 /** Finds the first part that is not data, in one pass. `ancestors` is the stack of objects that contain the value. */
 function locateError(value: unknown, ancestors: object[], replace?: Replacer): FoundError | undefined {
   if (typeof value !== 'object' || value === null) {
-    return isData(value, 0) ? undefined : { steps: [], why: `a ${typeof value} is not data` };
+    return isData(value, 0) ? undefined : { steps: [], why: explainPrimitive(value) };
   }
   if (ancestors.length >= dataDepthMax) return explainDepth([...ancestors, value]);
   ancestors.push(value);
@@ -259,6 +261,12 @@ function locateError(value: unknown, ancestors: object[], replace?: Replacer): F
   return error;
 }
 
+function explainPrimitive(value: unknown): string {
+  return typeof value === 'bigint'
+    ? `a bigint may have at most ${bigintBitsMax} bits; send it as bytes or as a string`
+    : `a ${typeof value} is not data; leave it out`;
+}
+
 /**
  * Explains why a value is too deep. A cyclic value is also too deep, so cycles are detected only here, and not at each
  * object.
@@ -267,7 +275,7 @@ function explainDepth(chain: readonly object[]): FoundError {
   const firstRepeatIndex = chain.findIndex((one, index) => chain.indexOf(one) < index);
   return firstRepeatIndex < 0
     ? { steps: [], why: `it is nested deeper than ${dataDepthMax}` }
-    : { steps: [], stepsMax: firstRepeatIndex, why: 'it contains itself' };
+    : { steps: [], stepsMax: firstRepeatIndex, why: 'it contains itself; leave out the reference that leads back' };
 }
 
 function locateInside(value: object, ancestors: object[], replace?: Replacer): FoundError | undefined {
@@ -276,7 +284,7 @@ function locateInside(value: object, ancestors: object[], replace?: Replacer): F
     for (const key in value) {
       const error =
         key === '__proto__'
-          ? { steps: [], why: 'this key is refused' }
+          ? { steps: [], why: 'this key is refused; use a Map' }
           : locateError(Reflect.get(value, key), ancestors, replace);
       if (error !== undefined) return withStep(error, `.${key}`);
     }
@@ -286,12 +294,13 @@ function locateInside(value: object, ancestors: object[], replace?: Replacer): F
     return undefined;
   }
   // Try `instanceof` first. The checks for other realms throw internally, which is slow.
-  if (value instanceof ArrayBuffer) return undefined;
+  if (value instanceof ArrayBuffer || isStringLike(value)) return undefined;
   if (value instanceof Set) return locateInItems(value, ancestors, replace);
   if (isMap(value)) return locateInEntries(value, ancestors, replace);
   if (isSet(value)) return locateInItems(value, ancestors, replace);
   if (isDate(value) || isArrayBuffer(value)) return undefined;
-  return { steps: [], why: `an instance of ${classNameOf(value)} is not data; send a plain object` };
+  const remedy = 'convert it to a plain value, or pass its class to registerClass';
+  return { steps: [], why: `an instance of ${classNameOf(value)} is not data; ${remedy}` };
 }
 
 function locateInItems(items: Iterable<unknown>, ancestors: object[], replace?: Replacer): FoundError | undefined {

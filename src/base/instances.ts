@@ -1,5 +1,5 @@
-/** Converts instances of classes to data by the rules of `JSON.stringify`. */
-import { isPlainObject, notData } from './data.ts';
+/** Converts instances of classes to data: by the rules of `JSON.stringify`, or only where that keeps their value. */
+import { isPlainObject, notData, isStringLike } from './data.ts';
 
 /** The built-in classes that are data, in any realm. */
 const dataTags: ReadonlySet<string> = new Set(['Map', 'Set', 'Date', 'ArrayBuffer']);
@@ -17,6 +17,40 @@ export function instanceToData(value: object): unknown {
   const json = value.toJSON('');
   // A `toJSON` that returns `this` or `{ ...this }` also exposes methods that are arrow functions, so remove those.
   return typeof json === 'object' && json !== null && (json === value || isPlainObject(json)) ? toFields(json) : json;
+}
+
+/**
+ * Like `instanceToData`, but converts only an object that is a record of fields, such as a DTO or a row of an ORM.
+ * Returns `notData` for one that would turn into another value, such as a decimal into a string.
+ */
+export function recordToData(value: object): unknown {
+  if (isPlainObject(value) ? !hasEnumerableToJson(value) : isBuiltInData(value) || isStringLike(value)) return value;
+  if (!hasToJson(value)) return boxedTags.has(tagOf(value)) || isOpaque(value) ? notData : toRecordFields(value);
+  const json = value.toJSON('');
+  if (typeof json !== 'object' || json === null || Array.isArray(json) || isBuiltInData(json)) return notData;
+  return json === value || isPlainObject(json) ? withoutMethods(json) : json;
+}
+
+function toRecordFields(value: object): unknown {
+  const fields = withoutMethods(value);
+  return Object.keys(fields).length === 0 && hasHiddenState(value) ? notData : fields;
+}
+
+function withoutMethods(value: object): object {
+  return Object.fromEntries(Object.entries(value).filter(([, field]) => typeof field !== 'function'));
+}
+
+/** Tells an instance that keeps all of its state out of sight from one that has none, such as an empty DTO. */
+function hasHiddenState(value: object): boolean {
+  if (Reflect.ownKeys(value).length > 0) return true;
+  for (let type = Reflect.getPrototypeOf(value); type !== null; type = Reflect.getPrototypeOf(type)) {
+    if (Reflect.getPrototypeOf(type) === null) break;
+    const members = Object.values(Object.getOwnPropertyDescriptors(type));
+    if (members.some((member) => typeof member.value !== 'function')) return true;
+    // Only the source of a class shows its private fields. Compilers for older targets name a helper for them.
+    if (/\.#|PrivateField/.test(String(Reflect.get(type, 'constructor')))) return true;
+  }
+  return false;
 }
 
 /** Says whether an object has or inherits the method `toJSON`. */
@@ -41,12 +75,15 @@ function isBuiltInData(value: object): boolean {
 }
 
 function toFieldsOrRefuse(value: object): unknown {
+  if (boxedTags.has(tagOf(value))) return value.valueOf();
+  return isOpaque(value) ? notData : toFields(value);
+}
+
+/** True for promises, errors, and built-in objects without enumerable fields, such as a RegExp. */
+function isOpaque(value: object): boolean {
+  if (typeof Reflect.get(value, 'then') === 'function' || Symbol.asyncIterator in value) return true;
   const tag = tagOf(value);
-  if (boxedTags.has(tag)) return value.valueOf();
-  const isAsync = typeof Reflect.get(value, 'then') === 'function' || Symbol.asyncIterator in value;
-  // Errors and built-in objects without enumerable fields, such as a RegExp, hold their content in internal state.
-  const isOpaque = tag === 'Error' || (tag !== 'Object' && Object.keys(value).length === 0);
-  return isAsync || isOpaque ? notData : toFields(value);
+  return tag === 'Error' || (tag !== 'Object' && Object.keys(value).length === 0);
 }
 
 function toFields(value: object): object {

@@ -1,4 +1,4 @@
-import { dataDepthMax, type DataError, isDate, isPlainObject } from './data.ts';
+import { dataDepthMax, type DataError, isDate, isPlainObject, isStringLike } from './data.ts';
 
 /**
  * Finds the first part of a value that JSON would change or lose, such as a Map, bytes or NaN. Properties that are
@@ -8,6 +8,24 @@ import { dataDepthMax, type DataError, isDate, isPlainObject } from './data.ts';
 export function findJsonError(value: unknown, isText: (value: object) => boolean = () => false): DataError | undefined {
   const error = findError(value, 0, isText);
   return error && { path: error.path.replace(/^\./, ''), why: error.why };
+}
+
+/**
+ * Says whether JSON returns data unchanged. Stricter than `findJsonError`, which lets JSON drop a field that is
+ * `undefined`, and the sign of -0.
+ */
+export function isExactInJson(data: unknown): boolean {
+  if (data === null || typeof data === 'string' || typeof data === 'boolean') return true;
+  if (typeof data === 'number') return Number.isFinite(data) && !Object.is(data, -0);
+  if (typeof data !== 'object' || 'toJSON' in data) return false;
+  // Unlike `every` of the array itself, its iterator visits holes.
+  if (Array.isArray(data)) return [...data].every(isExactInJson);
+  return isPlainObject(data) && Object.values(data).every(isExactInJson);
+}
+
+/** True for the objects that JSON writes as a string: dates, URLs and the values of Temporal. */
+export function isJsonString(value: object): boolean {
+  return !isPlainObject(value) && (isStringLike(value) || isDate(value));
 }
 
 type IsText = (value: object) => boolean;

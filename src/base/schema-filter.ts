@@ -2,7 +2,7 @@
  * Removes from a value the fields that its schema does not keep. The result is still an *input* of the schema, and not
  * its output, because the receiver applies the schema again. See docs/decisions/0204-schemas-filter.md.
  */
-import { isPlainObject } from './data.ts';
+import { isPlainObject, isDate, isStringLike } from './data.ts';
 import { hasToJson } from './instances.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -120,7 +120,7 @@ function prune(value: unknown, output: unknown, path: string, choose: Choose): u
   if (isPlainObject(value) && !hasToJson(value)) return pruneFields(value, output, path, choose);
   const fields = toFields(value, output);
   // The class counts as a part of the instance, which a schema such as `instanceof` needs.
-  return isObject(fields) && choose(`${path}()`) !== 'keep' ? prune(fields, output, `${path}()`, choose) : value;
+  return fields !== undefined && choose(`${path}()`) !== 'keep' ? prune(fields, output, `${path}()`, choose) : value;
 }
 
 function pruneFields(value: Fields, output: unknown, path: string, choose: Choose): unknown {
@@ -185,7 +185,8 @@ function pruneCollection(
 /** The data of an instance: what its `toJSON` returns, or else its fields and the getters that the schema has read. */
 function toFields(instance: object, output: unknown): unknown {
   const json = hasToJson(instance) ? instance.toJSON('') : instance;
-  if (!isObject(json) || Array.isArray(json)) return undefined;
+  // The codec refuses an instance such as a `Decimal`, so it is sent as the string that the schema has accepted.
+  if (!isObject(json) || Array.isArray(json)) return isStringLike(instance) || isDate(instance) ? undefined : json;
   const read = isObject(output) && !hasToJson(instance) ? Object.keys(output).filter((key) => key in json) : [];
   const entries = [...Object.keys(json), ...read].map((key): [string, unknown] => [key, json[key]]);
   return Object.fromEntries(entries.filter(([, field]) => typeof field !== 'function'));

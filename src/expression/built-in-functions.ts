@@ -3,11 +3,11 @@
  * rounding, geography, times, maps and binary payloads. `createEnvironment` registers them with the CEL library.
  */
 import { base64ToBytes } from '../base/base64.ts';
-import { isDate, isMap } from '../base/data.ts';
+import { isDate, isMap, stringLikeToString } from '../base/data.ts';
 import { textToTime, timeToDate, timeToText } from '../base/date-text.ts';
 import { isLongInteger } from '../base/parse-json.ts';
 import { bytesToText } from '../base/text.ts';
-import { findEpochMs, findIsoTimeMs } from '../base/time/epoch.ts';
+import { findEpochMs, findIsoTimeMs, withoutZoneName } from '../base/time/epoch.ts';
 import { parseLimitedJson } from '../base/json-size.ts';
 import { valueAt } from './value-at.ts';
 import { readOffsetMs, timeMethods } from './zone-functions.ts';
@@ -60,7 +60,8 @@ function timestamp(value: unknown): Date {
 
 function toTimeMs(value: unknown, functionName: string): number {
   if (typeof value === 'object' && value !== null && isDate(value)) return value.getTime();
-  const timeMs = typeof value === 'string' ? textToTimestamp(value) : numberToTimestamp(value);
+  const time = stringLikeToString(value);
+  const timeMs = typeof time === 'string' ? textToTimestamp(withoutZoneName(time)) : numberToTimestamp(time);
   // CEL timestamps range from the year 1 to the year 9999.
   if (timeMs !== undefined && timeMs >= -62_135_596_800_000 && timeMs <= 253_402_300_799_999) return timeMs;
   throw new RangeError(`${functionName}() requires a string in ISO 8601 format, or a time since 1970`);

@@ -1,6 +1,6 @@
 /** Converts between the plain data of messages and the values of cel-js, the library that evaluates CEL expressions. */
 import { Optional } from '@marcbachmann/cel-js';
-import { isDate, isMap, isPlainObject, isSet } from '../base/data.ts';
+import { isDate, isMap, isPlainObject, isSet, isStringLike } from '../base/data.ts';
 import { ClusterError } from '../base/errors.ts';
 
 /** A plain object. */
@@ -29,6 +29,7 @@ export function toData(value: unknown, depth = 0): unknown {
  */
 function instanceToData(value: object, depth: number): unknown {
   if (isOpaque(value)) return value;
+  if (isStringLike(value)) return value.toJSON();
   if (value instanceof Optional) return value.hasValue() ? toData(value.value(), depth + 1) : null;
   if (isMap(value)) {
     return Object.fromEntries([...value].map(([name, field]) => [String(name), toData(field, depth + 1)]));
@@ -40,8 +41,8 @@ function instanceToData(value: object, depth: number): unknown {
 
 /**
  * Copies the parts of a value that cel-js cannot read because it recognises types by their `constructor`. These are
- * values from another realm, such as `node:vm` or Jest, and objects with a property named `constructor`. Returns the
- * same value if all of it is readable.
+ * values from another realm, such as `node:vm` or Jest, and objects with a property named `constructor`. URLs and
+ * the values of Temporal become strings. Returns the same value if all of it is readable.
  */
 export function toReadable(value: unknown, depth = 0): unknown {
   if (typeof value !== 'object' || value === null || depth > depthMax) return value;
@@ -52,6 +53,7 @@ export function toReadable(value: unknown, depth = 0): unknown {
   if (isFields(value)) return toReadableObject(value, depth);
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === Map.prototype || isOpaque(value)) return value;
+  if (isStringLike(value)) return value.toJSON();
   if (isMap(value)) return new Map(value);
   return isSet(value) ? new Set(value) : value;
 }

@@ -7,13 +7,14 @@ describe('base/data', () => {
     const readings: unknown[] = [1];
     const report = { device: { readings } };
     readings.push(report);
-    assert.deepEqual(findDataError(report), { path: 'device.readings[1]', why: 'it contains itself' });
+    const why = 'it contains itself; leave out the reference that leads back';
+    assert.deepEqual(findDataError(report), { path: 'device.readings[1]', why });
     const list: unknown[] = [];
     list.push(list);
-    assert.deepEqual(findDataError(list), { path: '[0]', why: 'it contains itself' });
+    assert.deepEqual(findDataError(list), { path: '[0]', why });
     const map = new Map<string, unknown>();
     map.set('self', map);
-    assert.deepEqual(findDataError({ map }), { path: 'map<self>', why: 'it contains itself' });
+    assert.deepEqual(findDataError({ map }), { path: 'map<self>', why });
   });
 
   it('traverses a value once to locate an error at any depth', () => {
@@ -63,7 +64,7 @@ describe('base/data with values of another realm', () => {
 
   it('reports the path of a nested value that is not data', () => {
     const fault = findDataError(foreign('({ readings: [{ read() {} }] })'));
-    assert.deepEqual(fault, { path: 'readings[0].read', why: 'a function is not data' });
+    assert.deepEqual(fault, { path: 'readings[0].read', why: 'a function is not data; leave it out' });
     assert.match(findDataError(foreign('new (class Boiler {})()'))?.why ?? '', /instance of Boiler/);
     assert.match(findDataError(foreign('const a = {}; a.a = a; a.b = a; a'))?.why ?? '', /contains itself/);
   });

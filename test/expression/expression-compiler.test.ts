@@ -13,6 +13,26 @@ const message = ruleMessage(
 );
 
 describe('an expression', () => {
+  it('reads Temporal and URL as strings', () => {
+    const [iso, href] = ['2026-03-29T00:30:00Z', 'https://example.com/'];
+    const at = Temporal.Instant.from(iso);
+    const timed = ruleMessage({ at, zoned: at.toZonedDateTimeISO('Europe/Berlin'), url: new URL(href) });
+    const cases: readonly (readonly [string, unknown])[] = [
+      ['value.at', iso],
+      ['[value.url]', [href]],
+      [`value.at == '${iso}'`, true],
+      [`value.at != '${iso}'`, false],
+      [`value.at in ['${iso}']`, true],
+      ['value.at > "2025"', true],
+      ['value.at + "!"', `${iso}!`],
+      ['string(value.at)', iso],
+      ['value.url.startsWith("https")', true],
+      ['timestamp(value.at) == timestamp(value.zoned)', true],
+    ];
+    for (const [text, result] of cases) assert.deepEqual(compiler().compile(placed(text))?.(timed), result, text);
+    assert.equal(new TemplateCompiler(compiler(), fail).compileText(placed('at {value.at}'))?.(timed), `at ${iso}`);
+  });
+
   it('reads the message, and returns plain data', () => {
     const cases: readonly (readonly [string, unknown])[] = [
       ['value.t > 30', true],

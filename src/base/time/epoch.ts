@@ -23,3 +23,8 @@ export function findIsoTimeMs(text: string): number | undefined {
   if (dayMs === undefined || timeToDate(dayMs).getUTCDate() !== Number(day?.slice(8))) return undefined;
   return textToTime(`${day}T${time.slice(0, 12)}${zone}`);
 }
+
+/** Removes the zone and calendar that follow the offset in the string of a `Temporal.ZonedDateTime`. */
+export function withoutZoneName(text: string): string {
+  return text.endsWith(']') ? text.slice(0, text.indexOf('[')) : text;
+}

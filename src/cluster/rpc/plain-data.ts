@@ -1,7 +1,9 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { errorText, withoutCode } from '../../base/errors.ts';
+import { errorText, withoutCode, readField } from '../../base/errors.ts';
+import { isStringLike } from '../../base/data.ts';
 import { toEncodable } from '../../io/codec/data-codec.ts';
 import type { PlainData } from '../../io/codec/plain-data-type.ts';
+import { encodeInstance } from '../../io/codec/register-class.ts';
 
 /**
  * The Standard Schema that `plainData` returns. It has a name in this package, so that a program's declaration files
@@ -22,14 +24,27 @@ export function plainData(): StandardSchemaV1 {
 }
 
 /** Says whether `plainData` has made a schema. */
-export function isPlainDataSchema(schema: StandardSchemaV1 | undefined): boolean {
-  return schema?.['~standard'].validate === validate;
+export function isPlainDataSchema(schema: unknown): boolean {
+  return readField(readField(schema, '~standard'), 'validate') === validate;
 }
 
 function validate(value: unknown): StandardSchemaV1.Result<unknown> {
   try {
-    return { value: toEncodable(value) };
+    return { value: toEncodable(value, toPlainPart) };
   } catch (error) {
     return { issues: [{ message: withoutCode(errorText(error)) }] };
   }
+}
+
+function toPlainPart(value: object): unknown {
+  return isStringLike(value) && value[Symbol.toStringTag] !== 'URL' ? value : encodeInstance(value);
+}
+
+/**
+ * Converts an input for a `plainData` schema before it is encoded, which would refuse a `Decimal`. A value that cannot
+ * be converted is returned unchanged, so that its error is reported as for any other schema.
+ */
+export function toPlainInput(value: unknown): unknown {
+  const result = validate(value);
+  return result.issues === undefined ? result.value : value;
 }

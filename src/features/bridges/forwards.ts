@@ -7,6 +7,7 @@ import { type Sliced, SliceQueue } from '../../base/time/slices.ts';
 import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../base/topic.ts';
 import type { Clock } from '../../base/clock.ts';
 import { perClock } from '../../base/time/per-clock.ts';
+import { isStringLike } from '../../base/data.ts';
 import {
   backHeader,
   fromHeader,
@@ -376,6 +377,7 @@ function haveSameEntries(left: StringMap, right: StringMap): boolean {
 function toPayload(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value;
   if (value === undefined) return new Uint8Array(0);
+  if (isStringLike(value)) return stringToPayload(value.toJSON());
   return stringToPayload(typeof value === 'string' ? value : toJson(value));
 }
 

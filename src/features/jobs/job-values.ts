@@ -3,11 +3,11 @@
  * *packed* too: the record has it as MessagePack in Base64, and it is read back as a call would deliver it.
  */
 import { base64ToBytes, bytesToBase64 } from '../../base/base64.ts';
-import { isPlainObject } from '../../base/data.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import { hashText } from '../../base/hash.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { utf8Length } from '../../base/text.ts';
+import { isExactInJson } from '../../base/json-data.ts';
 import { wrapInstance } from '../../io/codec/class-envelope.ts';
 import { toEncodable } from '../../io/codec/data-codec.ts';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.ts';
@@ -111,15 +111,6 @@ function encode(value: unknown): EncodedForms {
   const isExact = isExactInJson(data);
   const text = isExact ? JSON.stringify(data) : toJson(toEncodable(value));
   return { text, jsonBytes: utf8Length(text), bytes: isExact ? undefined : codec.encode(data) };
-}
-
-/** Stricter than `findJsonError`, which lets JSON drop a field that is `undefined`, and the sign of -0. */
-function isExactInJson(data: unknown): boolean {
-  if (data === null || typeof data === 'string' || typeof data === 'boolean') return true;
-  if (typeof data === 'number') return Number.isFinite(data) && !Object.is(data, -0);
-  // Unlike `every` of the array itself, its iterator visits holes.
-  if (Array.isArray(data)) return [...data].every(isExactInJson);
-  return typeof data === 'object' && isPlainObject(data) && Object.values(data).every(isExactInJson);
 }
 
 function toJobValue({ text, bytes }: EncodedForms): JobValue {

@@ -7,6 +7,7 @@ import { toReceived } from '../../io/codec/data-codec.ts';
 import type { JobContract } from './define-job.ts';
 import { inputToJobValue, type JobValue } from './job-values.ts';
 import { type JobStart, startFields, type timeFields } from './options.ts';
+import { isPlainDataSchema, toPlainInput } from '../../cluster/rpc/plain-data.ts';
 
 /** A checked run. */
 export interface RunStart {
@@ -23,7 +24,8 @@ export interface RunStart {
 /** Rejects with `invalid-options`, `invalid-value` or `too-large`. */
 export async function readRunStart(job: JobContract, run: JobStart, nowMs: number): Promise<RunStart> {
   const options = startFields.read('start', run);
-  const { id, input, priority, reuseId = false } = options;
+  const { id, priority, reuseId = false } = options;
+  const input = isPlainDataSchema(job.input) ? toPlainInput(options.input) : options.input;
   checkRunId(id);
   const start = { id, input, value: inputToJobValue(input), dueAtMs: findDueAtMs(options, nowMs), priority, reuseId };
   if (job.input === undefined) return start;

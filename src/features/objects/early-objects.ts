@@ -1,5 +1,5 @@
 import { cloneData } from '../../base/data.ts';
-import { toPackable } from '../../io/codec/data-codec.ts';
+import { toEncodable } from '../../io/codec/data-codec.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import { describeGiven } from '../../base/option-checks.ts';
 import { defineObject } from './define-object.ts';
@@ -7,6 +7,7 @@ import type { NodeObjects, ObjectAddress } from './node-objects.ts';
 import type { KeyedObjects, NamedType, ObjectClient, ObjectType } from './api.ts';
 import type { KeyPlacement } from '../../state/placement/api.ts';
 import { UntypedClient } from './object-client.ts';
+import { wrapInstance } from '../../io/codec/class-envelope.ts';
 
 /**
  * Implements `node.objects`. It starts the feature on first use, and preserves the order of the calls that wait for the
@@ -55,7 +56,7 @@ export class EarlyObjects implements KeyedObjects {
 
   async #callEarly(...[address, name, input, options]: Parameters<NodeObjects['call']>): Promise<unknown> {
     // Clone the input, because the caller may change it before the feature has loaded and encodes it.
-    const clonedInput = cloneData(toPackable(input));
+    const clonedInput = cloneData(toEncodable(input, wrapInstance));
     this.#waitingCalls += 1;
     const objects = await this.#load();
     this.#waitingCalls -= 1;

@@ -7,7 +7,7 @@ import { dueNowMs } from '../../base/time/cautious-time.ts';
 import { emptyStringMap, withMeta } from '../../cluster/rpc/context-meta.ts';
 import type { WorkLimit } from '../../cluster/rpc/open-context.ts';
 import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-context.ts';
-import { countConversions } from '../../io/codec/data-codec.ts';
+import { countConversions } from '../../io/codec/packable.ts';
 import type { CallResult } from '../../state/placement/api.ts';
 import { MethodRun, type RunOwner } from './method-run.ts';
 import {

@@ -4,7 +4,7 @@ import type { takeOptions, writeOptions } from './method-options.ts';
 
 /**
  * Data that all nodes read and change. Each map, counter, set or queue is held by one node, its
- * owner. Names have 1 to 256 bytes, keys and members 1 to 1024. Values are JSON, up to 64 KiB.
+ * owner. Names have 1 to 256 bytes, keys and members 1 to 1024. Values are data, up to 64 KiB.
  *
  * A call waits up to 10 s for the owner. A call that fails with `link-lost` or `deadline-exceeded` may still have taken
  * effect. Observables continue after an outage, and complete when the node stops.

@@ -2,11 +2,12 @@ import type { Observable as Stream } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { inSubscriberContext } from '../../cluster/rpc/emit-in.ts';
 import { CancelSource } from '../../base/cancel.ts';
-import { checkJson, checkName } from '../../base/stored-values.ts';
+import { checkName } from '../../base/stored-values.ts';
 import { topicSegment } from '../../base/topic.ts';
 import type { Replica, ReplicaChange } from './replica.ts';
 import type { SharedClient } from './shared-client.ts';
-import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.ts';
+import { type EntryChange, isExpired, keyBytesMax, type SharedRequest } from './shared-wire.ts';
+import { valueToText } from './shared-values.ts';
 
 /**
  * The part that the public objects for a shared map, counter, set and queue have in common. It validates a program's
@@ -40,7 +41,7 @@ export class CollectionHandle {
 
   /** Sets a key, which stays if `ttlMs` is 0. Resolves with `true` if the key had no value. */
   async write(operation: 'set' | 'set-if-absent', key: string, value: unknown, ttlMs = 0): Promise<boolean> {
-    return (await this.callKey({ operation, key, value: valueToJson(value), durationMs: ttlMs })) === 'true';
+    return (await this.callKey({ operation, key, value: valueToText(value), durationMs: ttlMs })) === 'true';
   }
 
   async entries(): Promise<readonly EntryChange[]> {
@@ -74,9 +75,4 @@ export class CollectionHandle {
       return () => cancel.cancel();
     }).pipe(inSubscriberContext);
   }
-}
-
-/** Encodes a value as JSON. Throws `invalid-value` or `too-large`. */
-export function valueToJson(value: unknown): string {
-  return checkJson('a shared value', value, valueBytesMax);
 }

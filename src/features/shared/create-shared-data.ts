@@ -2,9 +2,10 @@ import { CancelSource } from '../../base/cancel.ts';
 import { checkInteger } from '../../base/option-checks.ts';
 import { takeOptions, writeOptions } from './method-options.ts';
 import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.ts';
-import { CollectionHandle, valueToJson } from './collection-handle.ts';
+import { CollectionHandle } from './collection-handle.ts';
 import type { SharedClient } from './shared-client.ts';
 import { type EntryChange, isExpired, sumOf } from './shared-wire.ts';
+import { textToValue, valueToText } from './shared-values.ts';
 
 /** Maps the change types of a map to those of sets and queues. */
 const itemTypes = { set: 'add', delete: 'delete' } as const;
@@ -30,8 +31,16 @@ export function createSharedData(start: () => Promise<SharedClient>): SharedData
   };
 }
 
+/** Nothing checks that a stored value has the type that the program names. */
+function createParser<Value>(): Parse<Value>;
+function createParser(): Parse<unknown> {
+  return textToValue;
+}
+
+type Parse<Value> = (text: string) => Value;
+
 function createMap<Value>(handle: CollectionHandle): SharedMap<Value> {
-  const parse: (text: string) => Value = JSON.parse;
+  const parse = createParser<Value>();
   return {
     size: handle.size,
     clear: handle.clear,
@@ -52,11 +61,7 @@ function createMap<Value>(handle: CollectionHandle): SharedMap<Value> {
   };
 }
 
-async function loadLocalMap<Value>(
-  client: SharedClient,
-  id: string,
-  parse: (text: string) => Value,
-): Promise<LocalMap<Value>> {
+async function loadLocalMap<Value>(client: SharedClient, id: string, parse: Parse<Value>): Promise<LocalMap<Value>> {
   const { clock } = client;
   const replica = await client.load(id);
   const parsed = new WeakMap<EntryChange, Value>();
@@ -110,13 +115,13 @@ function createSet(handle: CollectionHandle): SharedSet {
 }
 
 function createQueue<Value>(handle: CollectionHandle): SharedQueue<Value> {
-  const parse: (text: string) => Value = JSON.parse;
+  const parse = createParser<Value>();
   return {
     size: handle.size,
     clear: handle.clear,
     isPartial: handle.isPartial,
     push: async (item) => {
-      const value = valueToJson(item);
+      const value = valueToText(item);
       const client = await handle.client();
       // This node chooses the item's key, not the owner. If a retried push reaches both sides of a network partition,
       // the two copies therefore merge into one item.

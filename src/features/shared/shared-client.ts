@@ -13,6 +13,7 @@ import { SharedOwner } from './shared-owner.ts';
 import { bytesToPage, deletesMax, pollMs, requestToBytes, roleName, type SharedRequest } from './shared-wire.ts';
 import type { Resolved } from '../../config/field.ts';
 import type { takeOptions } from './method-options.ts';
+import { isPacked, packedToJson } from './shared-values.ts';
 
 const retryMs = 250;
 /** Time limit for loading all pages of a snapshot. */
@@ -23,6 +24,7 @@ export interface SharedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly hasPeerOf040: () => boolean;
   /** Resolves when placement can hand the collections over, or when no node will take them. */
   readonly findSuccessor: () => Promise<void>;
   /** Called with the number of entries that no other node has taken over when this node leaves. */
@@ -62,7 +64,9 @@ export class SharedClient {
 
   /** Calls the owner of a collection. The calls of this node reach a collection in order. */
   async call(id: string, request: SharedRequest): Promise<string> {
-    const body = requestToBytes(request);
+    const { value = '' } = request;
+    const needsJson = isPacked(value) && this.#deps.hasPeerOf040();
+    const body = requestToBytes(needsJson ? { ...request, value: packedToJson(value) } : request);
     // `repeat` lets placement resend the call if its response was lost. `key` selects the owner.
     return bytesToText(await this.#deps.placement.call({ role: roleName, key: id, body, repeat: true, ordered: true }));
   }

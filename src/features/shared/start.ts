@@ -3,6 +3,7 @@ import { RoleSuccession } from '../../state/placement/api/role-succession.ts';
 import { placementOf } from '../../state/placement/feature.ts';
 import { SharedClient } from './shared-client.ts';
 import { roleName } from './shared-wire.ts';
+import { isPeerOf040 } from '../../host/upgrade-from-0.4.ts';
 
 /**
  * Starts shared data on a node, so that it can use and store shared maps, counters, sets and queues. They are kept in
@@ -24,6 +25,8 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
     clock,
     random: random.fork('shared'),
     logger,
+    hasPeerOf040: () =>
+      host.clusterParts.links.links().some(({ peer }) => peer.role === 'peer' && isPeerOf040(peer.capabilities)),
     findSuccessor,
     abandoned: (entries) => logger.warn(lostMessage, { entries }),
   });

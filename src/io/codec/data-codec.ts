@@ -1,22 +1,15 @@
 /**
  * The step that precedes encoding: it checks that a program's value is *data*, and converts class instances in it. Data
- * is what a node may send and receive: primitives, plain objects, arrays, dates, maps, sets and byte arrays. An
- * instance of a registered class can be put into an *envelope*, which keeps the name of its class so that the receiver
+ * is what a node may send and receive: primitives, plain objects, arrays, dates, maps, sets, bytes and a few more.
+ * An instance of a registered class can be put into an *envelope*, which keeps the name of its class so that the receiver
  * can restore it.
  */
-import {
-  type CheckFieldLimits,
-  type DataError,
-  findDataError,
-  isData,
-  notData,
-  type Replacer,
-  toDataOfThisRealm,
-} from '../../base/data.ts';
+import { cloneData, type DataError, findDataError, notData, type Replacer } from '../../base/data.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { textToBytes } from '../../base/text.ts';
-import { unwrapInstances, wrapInstance } from './class-envelope.ts';
+import { unwrapInstances, wrapInstance, checkInstance, wrapLeaves } from './class-envelope.ts';
 import { encodeInstance } from './register-class.ts';
+import { type CheckFieldLimits, isPackable, noteConversion } from './packable.ts';
 
 /**
  * Limit on the number of fields in an object, and on the bytes in a field name, that the MessagePack decoder of every
@@ -29,52 +22,53 @@ export const fieldsMax = 65_535;
  * JSON. Throws `invalid-value` with the path of the part that is not data.
  */
 export function toEncodable(value: unknown, replace: Replacer = encodeInstance): unknown {
+  return needsNoConversion(value) ? value : convert(value, replace);
+}
+
+function needsNoConversion(value: unknown, check?: CheckFieldLimits): boolean {
   try {
-    const data = toDataOfThisRealm(value, replace);
+    return isPackable(value, 0, check);
+  } catch (error) {
+    if (check !== undefined && error instanceof ClusterError && error.code === 'invalid-value') throw error;
+    // A getter threw, which the conversion reports.
+    return false;
+  }
+}
+
+/** Returns a converted copy. */
+function convert(value: unknown, replace: Replacer): unknown {
+  try {
+    const data = cloneData(value, replace);
     if (data !== notData) return data;
   } catch {
     // A getter or `toJSON` threw. The search below reports it.
   }
-  // The value is not data, so find the path of the bad part. The search runs without envelopes, which would appear in
-  // that path. If it finds nothing, the extra nesting levels of the envelopes were the cause.
-  const problem = findDataError(value, replace === wrapInstance ? encodeInstance : replace);
-  throw dataError(problem ?? { path: '', why: 'it is nested too deeply, or changes while it is read' });
+  // If the search finds nothing, the extra nesting levels of the envelopes were the cause.
+  throw dataError(findDataError(value, replace === wrapInstance ? checkInstance : replace) ?? tooDeep);
 }
+
+const tooDeep: DataError = { path: '', why: 'it is nested too deeply, or changes while it is read' };
 
 /**
  * Returns the value as another node would receive it, or the value itself if it is plain data. Throws `invalid-value`.
  */
 export function toReceived(value: unknown): unknown {
-  return findDataError(value) === undefined ? value : unwrapInstances(toEncodable(value, wrapInstance));
-}
-
-let conversionCount = 0;
-
-/**
- * Returns how many values `toPackable` has had to convert. If the count is unchanged after encoding a value, that value
- * has no class instances.
- */
-export function countConversions(): number {
-  return conversionCount;
+  return needsNoConversion(value) ? value : unwrapInstances(convert(value, wrapInstance));
 }
 
 /**
- * Like `toEncodable`, for the MessagePack that nodes exchange and streams store. It also puts registered classes into
- * envelopes, and enforces `fieldsMax`. `check` is called for each field that may exceed that limit. A caller that
- * passes its own function MUST call `checkFieldLimits` from it.
+ * Prepares a value for the MessagePack that nodes exchange and store, so that it arrives exactly, or throws
+ * `invalid-value`. `check` is called for each field that may exceed `fieldsMax`. A caller that passes its own function
+ * MUST call `checkFieldLimits` from it.
  */
 export function toPackable(value: unknown, check: CheckFieldLimits = checkFieldLimits): unknown {
-  try {
-    if (isData(value, 0, check)) return value;
-  } catch (error) {
-    // Other errors come from a getter, and `toEncodable` reports them.
-    if (error instanceof ClusterError && error.code === 'invalid-value') throw error;
-  }
-  conversionCount += 1;
-  const data = toEncodable(value, wrapInstance);
-  // The result is known to be data. This second traversal is only for `check`, which throws for oversized objects.
-  isData(data, 0, check);
-  return data;
+  if (needsNoConversion(value, check)) return value;
+  noteConversion();
+  const data = convert(value, wrapInstance);
+  if (isPackable(data, 0, check)) return data;
+  const wrapped = wrapLeaves(data);
+  if (isPackable(wrapped, 0, check)) return wrapped;
+  throw dataError(tooDeep);
 }
 
 /** Whether a field name has more than `fieldsMax` bytes. */

@@ -1,5 +1,4 @@
 import { Packr } from 'msgpackr';
-import { countCheckedMaps, hasMap } from '../../base/data.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.ts';
 import { createUnknownClassWarning, type OnUnknownClass, unwrapInstances } from './class-envelope.ts';
@@ -19,6 +18,7 @@ import {
 } from './msgpack-forms.ts';
 import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-lane.ts';
 import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.ts';
+import { countCheckedMaps, hasMap } from './packable.ts';
 
 export interface MsgpackOptions {
   /**
@@ -126,10 +126,9 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   #unpack(packr: Packr, mode: ScanMode, range: ByteRange): unknown {
     const error = this.#scanner.scan(range.bytes, range.start, range.end, mode);
     if (error !== undefined) throw malformed(this.name, error);
-    if (!this.#copiesBuffers) return unpack(packr, range);
     // Report the off-heap bytes that decoding will allocate, so that they are collected early.
-    gcTrigger.count(this.#scanner.arrayBytes);
-    const value = unpack(packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
+    if (this.#copiesBuffers) gcTrigger.count(this.#scanner.arrayBytes);
+    const value = unpack(packr, this.#copiesBuffers && this.#scanner.hasBuffer ? toBufferRange(range) : range);
     // Restore the instances of registered classes, which are sent in a wrapper (an envelope).
     return this.#scanner.hasEnvelope ? unwrapInstances(value, this.onUnknownClass) : value;
   }

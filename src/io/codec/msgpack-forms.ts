@@ -4,12 +4,13 @@
  * the stream of events from one node to another, on which definitions are sent once and then referred to. The plain and
  * inline forms need no such definitions, and are called *self-contained*.
  */
-import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE } from 'msgpackr';
+import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE, addExtension } from 'msgpackr';
 import { type ByteWriter, retainedBytesMax } from '../../base/bytes.ts';
 import { ClusterError } from '../../base/errors.ts';
 import type { Codec } from './api.ts';
 import { malformed } from './data-codec.ts';
 import type { OnUnknownClass } from './class-envelope.ts';
+import { NegativeZero } from './packable.ts';
 
 /** A codec for the self-contained forms of MessagePack. Lanes use them for values that match no definition. */
 export interface MsgpackForms extends Codec {
@@ -49,6 +50,20 @@ export const commonOptions = {
   structuredClone: false,
   useToJSON: false,
 } as const;
+
+/** Returns room in the output. The type declarations of msgpackr lack this parameter of `pack`. */
+type Allocate = (size: number) => { readonly target: Uint8Array; readonly position: number };
+
+const negativeZeroBytes = Uint8Array.of(0xcb, 0x80, 0, 0, 0, 0, 0, 0, 0);
+
+/** Writes -0 as an ordinary float, which every release reads. It returns nothing, so msgpackr adds no header. */
+function packNegativeZero(_value: unknown, allocate: Allocate): void {
+  const { target, position } = allocate(negativeZeroBytes.length);
+  target.set(negativeZeroBytes, position);
+}
+
+// Extensions are global to msgpackr, so this one has a type that no encoded byte can name.
+Reflect.apply(addExtension, undefined, [{ Class: NegativeZero, type: 256, pack: packNegativeZero }]);
 
 /** Encodes a value, preceded by its form byte. Throws `invalid-value`. */
 export function pack(packr: Packr, value: unknown, form: number): Uint8Array {

@@ -7,7 +7,6 @@
  */
 import { Packr } from 'msgpackr';
 import { ByteReader, ByteWriter, retainedBytesMax } from '../../base/bytes.ts';
-import { type CheckFieldLimits, isData } from '../../base/data.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { isWellFormed } from '../../base/text.ts';
 import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.ts';
@@ -40,6 +39,7 @@ import { isByteArray, looksLikeByteArray, RawReader, writeByteArray } from './ra
 import { readShape, shapeMark, shapesMax } from './shape.ts';
 import { ShapeCache } from './shape-cache.ts';
 import { ShapeDecoder, TailReader } from './shape-decoder.ts';
+import { type CheckFieldLimits, isPackable } from './packable.ts';
 
 /**
  * The `LaneEncoder` of the built-in MessagePack codec. One instance serves all lanes to peers with the same
@@ -83,7 +83,7 @@ export class SharedEncoder implements LaneEncoder {
     this.#shapes = hasShapes
       ? new ShapeCache({
           define: (bytes) => this.#definitions.push(bytes),
-          isData: (value) => isData(value, 0, checkFieldLimits),
+          isData: (value) => isPackable(value, 0, checkFieldLimits),
           pack: (value) => codec.packTransient(value),
         })
       : undefined;

@@ -17,7 +17,23 @@ export type PlainData<T> = unknown extends T
             ? PlainJson<Json, T>
             : PlainFields<T>;
 
-type Unchanged = string | number | bigint | boolean | null | undefined | void | Date | ArrayBuffer | ArrayBufferView;
+type Unchanged =
+  | string
+  | number
+  | bigint
+  | boolean
+  | null
+  | undefined
+  | void
+  | Date
+  | ArrayBuffer
+  | ArrayBufferView
+  | TemporalValue;
+
+/** Described by its tag, because a program may compile without the types of Temporal. */
+interface TemporalValue {
+  readonly [Symbol.toStringTag]: `Temporal.${string}`;
+}
 
 /**
  * The compiler resolves an array type lazily, which a recursive type such as that of a JSON column needs. Only tuples

@@ -74,8 +74,8 @@ export class RecordWriter {
   /** Writes one value as MessagePack. Returns false if it needs the general path. */
   #writeValue(value: unknown, depth: number, prediction: Prediction): boolean {
     if (this.#bytes.length - this.#at < smallValueBytes) this.#reserve(smallValueBytes);
-    if (typeof value === 'string') this.#string(value);
-    else if (typeof value === 'number') this.#number(value);
+    if (typeof value === 'string') return this.#string(value);
+    if (typeof value === 'number') this.#number(value);
     else if (typeof value === 'boolean') this.#bytes[this.#at++] = value ? 0xc3 : 0xc2;
     else if (value === null) this.#bytes[this.#at++] = 0xc0;
     else if (value === undefined) this.#undefined();
@@ -91,9 +91,10 @@ export class RecordWriter {
   }
 
   #number(value: number): void {
-    if (value >>> 0 === value) {
+    // Only a float can hold -0.
+    if (value >>> 0 === value && (value !== 0 || 1 / value > 0)) {
       this.#unsigned(value);
-    } else if (value >> 0 === value) {
+    } else if (value < 0 && value >> 0 === value) {
       this.#negative(value);
     } else {
       this.#bytes[this.#at] = 0xcb;
@@ -138,12 +139,9 @@ export class RecordWriter {
     }
   }
 
-  #string(text: string): void {
+  #string(text: string): boolean {
     const { length } = text;
-    if (length > shortStringMax) {
-      this.#longString(text);
-      return;
-    }
+    if (length > shortStringMax) return this.#longString(text);
     const bytes = this.#bytes;
     const start = this.#at + 1;
     let combinedBits = 0;
@@ -152,19 +150,17 @@ export class RecordWriter {
       combinedBits |= unit;
       bytes[start + index] = unit;
     }
-    if (combinedBits > 0x7f) {
-      this.#longString(text);
-      return;
-    }
+    if (combinedBits > 0x7f) return this.#longString(text);
     bytes[start - 1] = 0xa0 | length;
     this.#at = start + length;
+    return true;
   }
 
   /**
    * Writes a long or non-ASCII string. The length field is sized for the worst case, which is valid because readers
-   * accept any width.
+   * accept any width. Returns false for a string with a lone surrogate, which UTF-8 cannot hold.
    */
-  #longString(text: string): void {
+  #longString(text: string): boolean {
     const textMax = text.length * 3;
     const headBytes = textMax < 0x100 ? 2 : textMax < 0x1_0000 ? 3 : 5;
     const at = this.#at;
@@ -180,6 +176,7 @@ export class RecordWriter {
       this.#view.setUint32(at + 1, length);
     }
     this.#at = at + headBytes + length;
+    return length === text.length || text.isWellFormed();
   }
 
   /**
@@ -252,7 +249,8 @@ export class RecordWriter {
       this.#at += 3;
     }
     for (let index = 0; index < length; index += 1) {
-      if (!this.#writeValue(items[index], depth + 1, prediction)) return false;
+      const item = items[index];
+      if ((item === undefined && !(index in items)) || !this.#writeValue(item, depth + 1, prediction)) return false;
     }
     // A getter may have changed the array after its length was written.
     return items.length === length;

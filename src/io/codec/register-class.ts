@@ -1,5 +1,5 @@
-import { isData, isPlainObject, notData } from '../../base/data.ts';
-import { ClusterError, errorText } from '../../base/errors.ts';
+import { isData, isPlainObject, notData, isStringLike } from '../../base/data.ts';
+import { ClusterError } from '../../base/errors.ts';
 import { hasToJson, instanceToData } from '../../base/instances.ts';
 import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../base/option-checks.ts';
 import { setJsonEncoder } from '../../base/plain-json.ts';
@@ -70,7 +70,7 @@ function checkClass(name: string, type: unknown): void {
   if (typeof prototype !== 'object') throw optionError(`class ${name}`, 'give a class', type);
   // The fast paths treat such instances as their built-in class, and would ignore the registration.
   const sample: unknown = Object.create(prototype);
-  if ([Array, Map, Set].some((builtIn) => sample instanceof builtIn) || isData(sample, 0)) {
+  if ([Array, Map, Set].some((builtIn) => sample instanceof builtIn) || (isData(sample, 0) && !isStringLike(sample))) {
     const text = `class ${name} cannot be registered: arrays, maps, sets, dates and bytes always travel as the built-in type`;
     throw new ClusterError('invalid-options', text);
   }
@@ -99,19 +99,6 @@ export function encodeInstance(value: object): unknown {
   return data === value ? notData : data;
 }
 
-/**
- * Creates an instance of a registered class from its data. Returns `data` itself if the class is not registered. Throws
- * `invalid-value`.
- */
-export function decodeInstance(name: string, data: unknown, onUnknown?: (name: string) => void): unknown {
-  const registered = byName.get(name);
-  if (registered === undefined) {
-    onUnknown?.(name);
-    return data;
-  }
-  try {
-    return registered.decode(data);
-  } catch (cause) {
-    throw new ClusterError('invalid-value', `an instance of ${name} cannot be decoded: ${errorText(cause)}`, { cause });
-  }
+export function findClassNamed(name: string): RegisteredClass | undefined {
+  return byName.get(name);
 }

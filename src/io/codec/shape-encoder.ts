@@ -4,10 +4,10 @@
  * value needs only that number and its leaves.
  */
 import { ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.ts';
-import { isData } from '../../base/data.ts';
 import { checkFieldLimits } from './data-codec.ts';
 import { generate } from './generate.ts';
 import { layoutOf, type LeafKind, type ObjectShape, runStringMax, inTailMark } from './shape.ts';
+import { isPackable } from './packable.ts';
 
 /**
  * Writes a value of one shape at `at`. Returns the end offset, or -1 if the value does not fit the shape.
@@ -111,17 +111,20 @@ export class TailWriter {
     return this.#bytes.view();
   }
 
-  text(value: string): void {
+  /** Returns false for a string with a lone surrogate, which UTF-8 cannot hold. */
+  text(value: string): boolean {
+    const start = this.#bytes.length;
     this.#bytes.text(value);
+    // The length takes at least one byte, and a lone surrogate two more than other characters. So ASCII skips the check.
+    return this.#bytes.length - start < value.length + 3 || value.isWellFormed();
   }
 
-  /** Writes an `any` leaf at nesting level `depth`. Returns false if it is not data, or is nested too deeply. */
+  /** Writes an `any` leaf at nesting level `depth`. Returns false if it needs the general path. */
   any(value: unknown, depth: number): boolean {
     if (value === null || value === undefined) this.#bytes.u8(value === null ? anyTag.null : anyTag.undefined);
     else if (typeof value === 'boolean') this.#bytes.u8(value ? anyTag.true : anyTag.false);
     else if (typeof value === 'number') this.#float(value);
-    else if (typeof value === 'string') this.#text(value);
-    else return this.#value(value, depth);
+    else return typeof value === 'string' ? this.#text(value) : this.#value(value, depth);
     return true;
   }
 
@@ -131,13 +134,13 @@ export class TailWriter {
     this.#bytes.bytes(this.#floatBytes);
   }
 
-  #text(value: string): void {
+  #text(value: string): boolean {
     this.#bytes.u8(anyTag.text);
-    this.#bytes.text(value);
+    return this.text(value);
   }
 
   #value(value: unknown, depth: number): boolean {
-    if (!isData(value, depth, checkFieldLimits)) return false;
+    if (!isPackable(value, depth, checkFieldLimits)) return false;
     this.#bytes.u8(anyTag.value);
     this.#bytes.block(this.#pack(value));
     return true;
@@ -217,6 +220,6 @@ d.setInt32(${at}, ${item});`,
   text: (item, at) => `if (typeof ${item} !== 'string') return -1;
 n = ${item}.length; or = 256;
 if (n <= ${runStringMax}) { or = 0; for (i = 0; i < n; i++) { c = ${item}.charCodeAt(i); or |= c; b[p + i] = c; } }
-if (or < 256) { b[${at}] = n; p += n; } else { b[${at}] = ${inTailMark}; tail.text(${item}); }`,
+if (or < 256) { b[${at}] = n; p += n; } else { b[${at}] = ${inTailMark}; if (!tail.text(${item})) return -1; }`,
   any: (item, _at, depth) => `if (!tail.any(${item}, ${depth})) return -1;`,
 };

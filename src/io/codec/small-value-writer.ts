@@ -95,7 +95,8 @@ export class SmallValueWriter {
   #number(number: number, at: number): number {
     const view = this.#view;
     const isUnsigned = number >>> 0 === number;
-    if (!isUnsigned && number >> 0 !== number) {
+    // Only a float can hold -0.
+    if (number === 0 ? 1 / number < 0 : !isUnsigned && number >> 0 !== number) {
       view.setUint8(at, 0xcb);
       view.setFloat64(at + 1, number);
       return at + 9;

@@ -400,7 +400,8 @@ describe('the RPC of a node', () => {
       const found = await simulator.settle(rpc.client(boilers, { timeoutMs: 500 }).find(/b1/), 1000);
       assert.ok(found instanceof Boiler);
     }
-    const why = 'the value: an instance of RegExp is not data; send a plain object';
+    const why =
+      'the value: an instance of RegExp is not data; convert it to a plain value, or pass its class to registerClass';
     assert.deepEqual(lines, [
       { method: 'boilers.find', part: 'input', why },
       { method: 'boilers.find', part: 'answer', at: 'the value' },

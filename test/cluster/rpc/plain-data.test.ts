@@ -12,6 +12,8 @@ import {
 } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 import { Order, plainOrder } from '../../database-rows.ts';
+import { readField } from '../../../src/base/errors.ts';
+import { checkValue } from '../../../src/cluster/rpc/serving/schema-check.ts';
 
 type Json = string | number | null | Json[] | { [key: string]: Json };
 
@@ -54,13 +56,19 @@ describe('plainData', () => {
     });
   }
 
-  it('is the only schema that keeps a date in the result of a job', async () => {
-    const cluster = new SimCluster(1, ['one']);
-    const { jobs } = await cluster.settle(cluster.start('one', { data: 'data', registry: true }));
-    const stamp = defineJob('stamp', { output: z.unknown() });
-    await cluster.settle(jobs.define(stamp, {}, () => new Date(0)));
-    await cluster.settle(jobs.start('stamp', { id: 'a' }));
-    assert.equal((await cluster.settle(jobs.wait(stamp, 'a'))).result, '1970-01-01T00:00:00.000Z');
+  it('keeps Temporal, for which another schema may also describe the string', () => {
+    const at = Temporal.Instant.from('2026-03-29T00:30:00Z');
+    const kept: PlainData<{ at: Temporal.Instant }> = { at };
+    assert.equal(readField(readField(plainData()['~standard'].validate(kept), 'value'), 'at'), kept.at);
+    assert.deepEqual(checkValue(z.object({ at: z.iso.datetime() }), kept, 'it'), { at: at.toString() });
+  });
+
+  it('is not needed for a decimal in an event whose schema describes its string', () => {
+    const total: z.ZodType = z.string();
+    const paid = defineEvent('/paid', z.object({ total }));
+    const bus = { publish: (_topic: string, value: unknown): unknown => value };
+    const sent = paid.publish(bus, {}, { total: new Order().total });
+    assert.deepEqual(sent, { total: plainOrder.total });
   });
 
   it('keeps data and its type, and refuses what cannot be sent', () => {

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import type { Random } from '../../../src/base/random.ts';
 import { plainData } from '../../../src/index.ts';
 import { drawUnsendable, drawValue, Money, pick } from './values.ts';
+import { isPlainDataSchema } from '../../../src/cluster/rpc/plain-data.ts';
 
 /** `forwarded` clients are connected to a node that does not serve the method. */
 export const callers = ['local', 'remote', 'HTTP', 'forwarded HTTP', 'RSocket', 'forwarded RSocket'] as const;
@@ -60,21 +61,29 @@ const checkedValues: readonly ((random: Random) => Checked)[] = [
   (random) => ({ schema: plainData(), value: drawValue(random) }),
   (random) => ({ schema: order, value: { item: 'tea', note: undefined, stripped: drawValue(random) } }),
   (random) => ({ schema: z.object({ at: when }), value: { at: new Date(random.below(1e9)) } }),
-  (random) => ({ schema: z.string().transform(Number), value: new Money(random.below(1000)) }),
-  (random) => ({ schema: z.object({ price: z.string() }), value: { price: new Money(random.below(1000)), id: 1 } }),
+  (random) => ({ schema: plainData(), value: { price: new Money(random.below(1000)) } }),
   (random) => ({ schema: z.array(order), value: [{ item: 'tea' }, { item: 'jam', count: random.below(2) }] }),
   (random) => ({ schema: order, value: { item: random.below(9), count: 0.5 } }),
   () => ({ schema: z.string().default('nothing'), value: undefined }),
   () => ({ schema: z.string().transform((text) => JSON.parse(text)), value: 'a bug in the schema' }),
 ];
 
-function drawChecked(random: Random, { mayWait, mayBeUnsendable }: Record<string, boolean>): Checked {
+/** Only the sender of an output applies a schema that converts a decimal. */
+const checkedOutputs: typeof checkedValues = [
+  ...checkedValues,
+  (random) => ({ schema: z.string().transform(Number), value: new Money(random.below(1000)) }),
+  (random) => ({ schema: z.object({ price: z.string() }), value: { price: new Money(random.below(1000)), id: 1 } }),
+];
+
+function drawChecked(random: Random, { mayWait, mayBeUnsendable, isOutput }: Record<string, boolean>): Checked {
   if (mayBeUnsendable && random.below(20) === 0) {
     return { schema: undefined, value: drawUnsendable(random), isUnsendable: true };
   }
   if (random.below(2) === 0) return { schema: undefined, value: drawValue(random) };
-  const checked = pick(random, checkedValues)(random);
+  const checked = pick(random, isOutput ? checkedOutputs : checkedValues)(random);
   if (!mayWait || random.below(4) > 0 || checked.schema === undefined) return checked;
+  // A caller recognizes this schema, but not a wrapper of it.
+  if (isPlainDataSchema(checked.schema)) return checked;
   const standard = checked.schema['~standard'];
   return { ...checked, schema: { '~standard': { ...standard, validate: async (value) => standard.validate(value) } } };
 }
@@ -94,6 +103,7 @@ function drawCall(random: Random, name: string, depth: number): GeneratedCall {
     target: random.below(5) > 0 ? 'served' : pick(random, isTyped ? targets : targets.slice(0, 2)),
     input: drawChecked(random, { mayWait: true, mayBeUnsendable: isTyped && depth === 0 }),
     output: drawChecked(random, {
+      isOutput: true,
       mayWait: style !== 'Observable',
       mayBeUnsendable: depth === 0 && ending === 'responds',
     }),

@@ -58,7 +58,6 @@ const leaves: readonly Draw[] = [
   (random) => Buffer.from('tea'.repeat(random.below(3))),
   (random) => Uint8Array.of(random.below(256), 2).buffer,
   (random) => Int16Array.of(random.below(256), -2),
-  (random) => new Money(random.below(10_000)),
 ];
 
 const containers: readonly ((parts: readonly unknown[]) => unknown)[] = [

@@ -13,7 +13,7 @@ const at = new Date(5000);
 
 describe('the values of jobs', () => {
   it('are stored as plain JSON if that is lossless', () => {
-    assert.deepEqual(inputToJobValue({ id: new Order().id }), { json: { id: plainOrder.id } });
+    assert.deepEqual(inputToJobValue(new Order().term), { json: plainOrder.term });
   });
 
   for (const toJobValue of [inputToJobValue, resultToJobValue]) {

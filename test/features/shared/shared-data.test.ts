@@ -146,7 +146,7 @@ describe('shared data', () => {
     const map = on('a').map('m');
     assert.throws(() => on('a').map(''), { code: 'invalid-value' });
     await assert.rejects(map.get('\uD800'), { code: 'invalid-value' });
-    await assert.rejects(map.set('k', new Map()), { code: 'invalid-value' });
+    await assert.rejects(map.set('k', /a/), { code: 'invalid-value' });
     await assert.rejects(map.set('k', 'x'.repeat(70_000)), { code: 'too-large' });
     await assert.rejects(map.set('k', 1, { ttlMs: 0 }), { code: 'invalid-options' });
     const counter = on('a').counter('high');

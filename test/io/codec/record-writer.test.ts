@@ -58,7 +58,7 @@ describe('record writer', () => {
   it('writes numbers as compactly as msgpackr does', () => {
     const packr = new Packr({ ...commonOptions, structures: [['a']], mapsAsObjects: false });
     const edges = [0, 31, 32, 63, 64, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 1.5, 2 ** 53];
-    for (const number of [...edges, ...edges.map((edge) => -edge), -33, -129, -32_769, Number.NaN, Infinity]) {
+    for (const number of [...edges, ...edges.map((edge) => 0 - edge), -33, -129, -32_769, Number.NaN, Infinity]) {
       assert.deepEqual(write([['a']], [number])?.subarray(1), new Uint8Array(packr.pack([number])), String(number));
     }
   });

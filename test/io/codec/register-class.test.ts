@@ -27,13 +27,13 @@ class Box extends Row {}
 registerClass('Box', Box);
 
 describe('instances of classes that are not registered', () => {
-  it('arrive as JSON would deliver them', async () => {
+  it('arrive as JSON would deliver them if they are records of fields', async () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 5 },
-        fc.oneof(fc.string(), fc.integer(), fc.constant(null), fc.integer().map(Object), fc.constant(new URL('a:b'))),
+        fc.oneof(fc.string(), fc.integer(), fc.constant(null)),
         fc.array(tie('value'), { maxLength: 3 }),
-        tie('value').map((inner) => Object.assign(new Row(inner), { run: carry, tag: Symbol('s') })),
+        tie('value').map((inner) => Object.assign(new Row(inner), { run: carry })),
         tie('value').map((inner) => ({ secret: 1, toJSON: () => ({ inner, run: carry }) })),
       ),
     }));
@@ -43,6 +43,23 @@ describe('instances of classes that are not registered', () => {
   it('arrive as their fields without a toJSON, like a plain object that hides it', () => {
     assert.deepEqual(carry(Long.fromInt(7)), { low: 7, high: 0, unsigned: false });
     assert.deepEqual(carry(Object.defineProperty({ id: 1 }, 'toJSON', { value: () => 'hidden' })), { id: 1 });
+  });
+
+  it('are refused if all their state is hidden, but not if they have none', () => {
+    class Empty {
+      describe(): string {
+        return 'nothing';
+      }
+    }
+    class Lookup {
+      get size(): number {
+        return 1;
+      }
+    }
+    assert.deepEqual(carry(new Empty()), {});
+    for (const hidden of [new Lookup(), Object.assign(new Empty(), { [Symbol('state')]: 1 })]) {
+      assert.throws(() => carry({ hidden }), /hidden: an instance of \w+ is not data; .*registerClass/);
+    }
   });
 
   it('may come from another realm, and return themselves from toJSON', () => {

@@ -79,6 +79,8 @@ export interface ClientMethod {
   readonly idempotent: boolean;
   /** The method's codec between nodes. `CallingContext.values` provides the variant for the chosen link. */
   readonly codec: Codec;
+  /** True if the schema of the input is `plainData`, which the caller applies too. */
+  readonly hasPlainInput?: boolean;
   /** The instances of the service that can be called. */
   readonly pool: TargetPool;
   /** Checks the values of calls that this node serves itself. */

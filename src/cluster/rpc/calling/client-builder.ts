@@ -18,6 +18,7 @@ import type {
 } from '../service-types.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';
+import { toPlainInput } from '../plain-data.ts';
 
 /**
  * The default of `credit`, the number of items that a handler may send ahead of the reader. It amounts to some
@@ -33,9 +34,11 @@ export function buildClient<Methods extends ContractMethods>(
   const functions: Record<string, (input: unknown, options?: StreamOptions) => unknown> = {};
   for (const [name, method] of methods) {
     const hasNoInterceptors = interceptors.length === 0;
-    functions[name] = hasNoInterceptors
+    const send: (input: unknown, options?: StreamOptions) => unknown = hasNoInterceptors
       ? (input, options = noCallOptions) => makeCall(method, input, options)
       : (input, options = noCallOptions) => intercept(method, interceptors, { input, options });
+    const convertsInput = method.hasPlainInput === true && method.kind !== 'channel';
+    functions[name] = convertsInput ? (input, options) => send(toPlainInput(input), options) : send;
   }
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- they are the contract's methods; a mapped type is not built by members
   return functions as unknown as ServiceClient<Methods>;

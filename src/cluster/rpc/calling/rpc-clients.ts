@@ -28,6 +28,7 @@ import { buildClient } from './client-builder.ts';
 import { LocalCheck } from './local-check.ts';
 import type { Target } from './target.ts';
 import { type PoolContext, TargetPool } from './target-pool.ts';
+import { isPlainDataSchema } from '../plain-data.ts';
 
 export interface RpcClientsDeps {
   readonly links: Links;
@@ -186,8 +187,11 @@ export class RpcClients implements PoolContext {
     if (cached !== undefined) return cached;
     this.#addClientContract(contract.description);
     const parts = { ...options, retry: this.#createRetry(contract.name, options) };
-    const names = Object.keys(contract.methods);
-    const methods = new Map(names.map((name) => [name, this.#createMethod(contract.description, name, parts)]));
+    const methods = new Map<string, ClientMethod>();
+    for (const [name, method] of Object.entries(contract.methods)) {
+      const hasPlainInput = isPlainDataSchema(method.options.input);
+      methods.set(name, this.#createMethod(contract.description, name, { ...parts, hasPlainInput }));
+    }
     if (isShared) this.#sharedMethods.set(contract, methods);
     return methods;
   }
@@ -229,7 +233,12 @@ export class RpcClients implements PoolContext {
   #createMethod(
     expected: ServiceDescription,
     name: string,
-    parts: { retry: RetryPolicy; select?: ResolvedClientOptions['select']; timeoutMs?: number },
+    parts: {
+      retry: RetryPolicy;
+      select?: ResolvedClientOptions['select'];
+      timeoutMs?: number;
+      hasPlainInput?: boolean;
+    },
   ): ClientMethod {
     const description = expected.methods[name];
     if (description === undefined) throw new ClusterError('not-found', `${expected.name} has no method ${name}`);
@@ -243,6 +252,7 @@ export class RpcClients implements PoolContext {
       kind: description.kind,
       idempotent: description.idempotent,
       codec,
+      hasPlainInput: parts.hasPlainInput === true,
       local: this.#findLocalCheck(expected.name, name, codec),
       pool: this.createPool(expected, name),
       retry: parts.retry,

@@ -19,6 +19,7 @@ import { noteFailedCall } from '../server-errors.ts';
 import type { ResolvedCallOptions } from '../service-types.ts';
 import { type AttemptListener, LinkAttempt, type StreamAttempt } from './stream-attempt.ts';
 import type { Target } from './target.ts';
+import { toPlainInput } from '../plain-data.ts';
 
 /** Gets the items of one call. `ended` or `failed` comes once, and nothing after it. */
 export interface ItemReceiver<T> {
@@ -220,7 +221,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   item(value: unknown): void {
-    this.#currentAttempt?.next(value);
+    this.#currentAttempt?.next(this.#params.method.hasPlainInput === true ? toPlainInput(value) : value);
   }
 
   complete(): void {

@@ -1,6 +1,7 @@
 import { ClusterError } from '../../../base/errors.ts';
-import { findEpochMs, findIsoTimeMs } from '../../../base/time/epoch.ts';
+import { findEpochMs, findIsoTimeMs, withoutZoneName } from '../../../base/time/epoch.ts';
 import { toJson } from '../../../base/plain-json.ts';
+import { stringLikeToString } from '../../../base/data.ts';
 import { isTimeValue } from './values.ts';
 
 /** A time with nanosecond precision. */
@@ -27,7 +28,7 @@ const compactDateTimePattern = /^((?:19|20|21)\d{6})(\d{6})(?:(\d{3})|\.(\d+))?$
  * zone is UTC. Throws `invalid-value`.
  */
 export function readTime(value: unknown): ExactTime {
-  const time = findTime(value);
+  const time = findTime(stringLikeToString(value));
   // 8.64e15 milliseconds is the range of a `Date`.
   if (time !== undefined && Math.abs(time.ms) <= 8.64e15) return time;
   throw new ClusterError(
@@ -38,7 +39,7 @@ export function readTime(value: unknown): ExactTime {
 
 function findTime(value: unknown): ExactTime | undefined {
   if (typeof value === 'string') {
-    return /^\d{1,20}(?:\.\d{1,20})?$/.test(value) ? parseDigits(value) : parseIsoTime(value);
+    return /^\d{1,20}(?:\.\d{1,20})?$/.test(value) ? parseDigits(value) : parseIsoTime(withoutZoneName(value));
   }
   if (!isTimeValue(value)) return undefined;
   const timestamp = Number(value);

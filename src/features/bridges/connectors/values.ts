@@ -1,5 +1,5 @@
 /** Converts the results of expressions for external systems that have typed values. */
-import { isDate, isMap, isPlainObject } from '../../../base/data.ts';
+import { isDate, isMap, isPlainObject, isStringLike } from '../../../base/data.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import { toJson } from '../../../base/plain-json.ts';
 
@@ -31,5 +31,6 @@ export function timeToIsoString(timeMs: number): string {
 export function valueToString(value: unknown): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
+  if (isStringLike(value)) return value.toJSON();
   return isTimeValue(value) ? timeToIsoString(Number(value)) : toJson(value);
 }

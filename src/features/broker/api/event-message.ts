@@ -5,7 +5,7 @@
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import { after, type MonotonicMs } from '../../../base/clock.ts';
-import { dataDepthMax } from '../../../base/data.ts';
+import { dataDepthMax, isStringLike } from '../../../base/data.ts';
 import { headersBytesMax, headersMax, waitMaxMs } from '../../../base/limits.ts';
 import { toOwnName } from '../../../base/tenant-names.ts';
 import { stringify } from '../../../base/plain-json.ts';
@@ -140,6 +140,7 @@ export function valueToPayload(value: unknown): Uint8Array {
   // Copy, because the bytes may be a small view of a large buffer.
   if (value instanceof Uint8Array) return new Uint8Array(value);
   if (typeof value === 'string') return textToBytes(value);
+  if (isStringLike(value)) return textToBytes(value.toJSON());
   return value === undefined ? emptyBytes : textToBytes(stringify(value));
 }
 

@@ -1,7 +1,6 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.ts';
 import { deviceTopics, jsonTopicOwners } from '../../../cluster/access/device-topics.ts';
-import { isDate } from '../../../base/data.ts';
-import { findJsonError } from '../../../base/json-data.ts';
+import { findJsonError, isJsonString } from '../../../base/json-data.ts';
 import { parseJson } from '../../../base/parse-json.ts';
 import { bytesToText, textToBytes } from '../../../base/text.ts';
 import { isResponseFilter } from '../api/response-filter.ts';
@@ -86,7 +85,7 @@ export class JsonProtocol implements DeviceProtocol {
     const { id, input } = command;
     // JSON would turn a Map into {} and NaN into null, so the device would get a different command than the one that
     // was sent.
-    const error = input === undefined ? undefined : findJsonError(input, isDate);
+    const error = input === undefined ? undefined : findJsonError(input, isJsonString);
     if (error !== undefined) return payloadError(`input${error.path === '' ? '' : `.${error.path}`}: ${error.why}`);
     const topic = `${device.product}/${device.id}/${deviceTopics.command}${command.name}`;
     return { topic, payload: textToBytes(JSON.stringify({ id, input })), qos: 1, headers: {} };

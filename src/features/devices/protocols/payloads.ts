@@ -1,5 +1,5 @@
-import { isBytes, isDate } from '../../../base/data.ts';
-import { findJsonError } from '../../../base/json-data.ts';
+import { isBytes } from '../../../base/data.ts';
+import { findJsonError, isJsonString } from '../../../base/json-data.ts';
 import { parseJson } from '../../../base/parse-json.ts';
 import { bytesToText, textToBytes } from '../../../base/text.ts';
 import type { Decoded, DecodedItem, DeviceFault } from '../api/device.ts';
@@ -45,7 +45,7 @@ export function findJsonBody(payload: Uint8Array): unknown {
 export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
   if (isBytes(value)) return value;
   if (value === undefined || value === null || typeof value === 'string') return textToBytes(value ?? '');
-  const error = findJsonError(value, isDate);
+  const error = findJsonError(value, isJsonString);
   return error === undefined
     ? textToBytes(JSON.stringify(value))
     : payloadError(`${error.path || 'input'}: ${error.why}`);

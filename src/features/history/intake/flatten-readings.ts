@@ -3,7 +3,7 @@
  * by its path: `{ motor: { rpm: 900 } }` gives the reading `motor.rpm`. Values beyond `readingLimits` are dropped and
  * counted.
  */
-import { isDate } from '../../../base/data.ts';
+import { isDate, isStringLike } from '../../../base/data.ts';
 import { isLongInteger } from '../../../base/parse-json.ts';
 import { hasFields, keyToPath } from '../../../base/value-paths.ts';
 import type { HistoryValue } from '../api.ts';
@@ -98,6 +98,7 @@ function toValue(value: unknown): HistoryValue {
     return value.length <= 20 && isLongInteger(value) && isLong(BigInt(value)) ? BigInt(value) : value;
   }
   if (typeof value !== 'object' || value === null) return Number.NaN;
+  if (isStringLike(value)) return value.toJSON();
   if (!isDate(value)) return findStorableJson(value) ?? Number.NaN;
   return Number.isNaN(value.valueOf()) ? Number.NaN : value.toISOString();
 }

@@ -3,9 +3,9 @@
  * databases. There are two kinds of rows. A point has the property values (readings) of one device at one time. An
  * entry is an item in a device's timeline: an event, a command, a connection change or an alarm change.
  */
-import { isDate } from '../../../base/data.ts';
+import { isDate, isStringLike } from '../../../base/data.ts';
 import { readField } from '../../../base/errors.ts';
-import { findIsoTimeMs } from '../../../base/time/epoch.ts';
+import { findIsoTimeMs, withoutZoneName } from '../../../base/time/epoch.ts';
 import { hasFields } from '../../../base/value-paths.ts';
 import { goodValues } from '../../devices/api/device-names.ts';
 import type { HistoryEntry, HistoryEntryKind, HistoryPoint } from '../api.ts';
@@ -200,7 +200,8 @@ export class HistoryIntake {
 /** Parses a time in any of the forms that a rule can produce. Returns NaN for anything else. */
 function toTimeMs(time: unknown): number {
   if (typeof time === 'number') return Math.floor(time);
-  if (typeof time === 'string') return findIsoTimeMs(time) ?? Number.NaN;
+  if (isStringLike(time)) return toTimeMs(time.toJSON());
+  if (typeof time === 'string') return findIsoTimeMs(withoutZoneName(time)) ?? Number.NaN;
   const isNumeric = typeof time === 'bigint' || (typeof time === 'object' && time !== null && isDate(time));
   return isNumeric ? Number(time) : Number.NaN;
 }

@@ -3,7 +3,7 @@ import { expectedOf } from '../../../config/field-errors.ts';
 import { isDate } from '../../../base/data.ts';
 import { ClusterError, errorText } from '../../../base/errors.ts';
 import { isLongInteger } from '../../../base/parse-json.ts';
-import { findEpochMs } from '../../../base/time/epoch.ts';
+import { findEpochMs, withoutZoneName } from '../../../base/time/epoch.ts';
 import type { RuleField, RuleValue } from '../api.ts';
 import { ruleFields } from '../options.ts';
 
@@ -46,7 +46,8 @@ export function readSchedule(field: RuleField, timezone: string): (afterMs: numb
 /** Wraps the `time` expression of a rule, and converts its result to milliseconds since 1970. */
 export function toEventTime(timeOf: RuleValue): RuleValue<number> {
   return (message) => {
-    const rawTime = timeOf(message);
+    const given = timeOf(message);
+    const rawTime = typeof given === 'string' ? withoutZoneName(given) : given;
     // A date string must have a zone offset, or the result would depend on the time zone of the node.
     const time =
       typeof rawTime === 'string' && /^\d{4}-.{12,24}(?:Z|[+-]\d\d:?\d\d)$/.test(rawTime) ? toDate(rawTime) : rawTime;
