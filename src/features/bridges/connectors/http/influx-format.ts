@@ -2,6 +2,7 @@ import { BoundedMap } from '../../../../base/collections/bounded-map.ts';
 import { ClusterError } from '../../../../base/errors.ts';
 import { isLongInteger } from '../../../../base/parse-json.ts';
 import { leavesOf } from '../../../../base/value-paths.ts';
+import { isStringLike } from '../../../../base/data.ts';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.ts';
 import { requireString, forwardOf } from '../clients.ts';
 import { fieldsOf, valueToString } from '../values.ts';
@@ -91,7 +92,9 @@ function writeFields(
   serverFieldTypes: BoundedMap<string, string>,
 ): string {
   const topLevelFields: readonly Field[] =
-    typeof messageValue === 'object' ? fieldsOf(messageValue, 'the value') : [['value', messageValue]];
+    typeof messageValue === 'object' && !isStringLike(messageValue)
+      ? fieldsOf(messageValue, 'the value')
+      : [['value', messageValue]];
   const fields: string[] = [];
   for (const [name, value] of paths ? withNestedFields(topLevelFields) : topLevelFields) {
     if (!hasValue(value)) continue;
@@ -153,7 +156,7 @@ function withNestedFields(fields: readonly Field[]): Iterable<Field> {
   let characters = 0;
   for (const [name, value] of fields) {
     for (const [path, leaf] of leavesOf(name, value)) {
-      if (typeof leaf === 'object') continue;
+      if (typeof leaf === 'object' && !isStringLike(leaf)) continue;
       characters += charactersPerPart + path.length;
       if (characters > pathCharactersMax) return fields;
       if (!all.has(path) && !invalidName.test(path)) all.set(path, leaf);
