@@ -176,6 +176,13 @@ export const edgeDifferences: readonly AllowedDifference[] = [
   },
 ];
 
+/** What may differ between the same devices over MQTT, at a listener, and through sessions. */
+export const transportDifferences: readonly AllowedDifference[] = [
+  ...routineDifferences,
+  // The other queries show MQTT clients, and the repeats of frames without ids, which the workload removes.
+  { name: 'the transport', masks: [without(/^GET (?!alarms|devices(\?|$|\/(info|count|values)))/)] },
+];
+
 /** What may differ between a handler on a node and the same handler in an HTTP worker, and between the stores of runs. */
 export const handlerDifferences: readonly AllowedDifference[] = [
   // The site keeps its runs in the registry by having a single voter, which the cluster warns of.

@@ -10,6 +10,7 @@ import { isObject, toText } from './observations.ts';
 import { runDay, type Side } from './run-day.ts';
 import type { Workload } from './workload.ts';
 import { allWorkloads } from './workloads/all-workloads.ts';
+import { chargers } from './workloads/chargers.ts';
 import { devices } from './workloads/devices.ts';
 
 /** An application that wrongly keeps its count in the memory of its servers. */
@@ -109,6 +110,17 @@ describe('a comparison of two runs', () => {
       return !succeeded.some((key) => pattern.test(key));
     });
     assert.deepEqual(neverAnswered.map(({ path }) => path).toSorted(), uncomparedPaths);
+  });
+
+  it('has a calm day on which chargers report, raise alarms, get commands and responses @slow', async () => {
+    const observations = await runDay({ seed: 1, workloads: [chargers('session')], events: [] });
+    const find = (key: string): readonly unknown[] => observations.get(`chargers/${key}`) ?? [];
+    assert.equal(observations.get('failure'), undefined);
+    assert.equal(find('/device/charger/c1/message/property/report').length, 30);
+    assert.deepEqual([find('/hot/c1')[0], find('/gone/fails'), find('/gone/c1')], ['raised', ['raised'], []]);
+    assert.equal(find('prices of c2')[1], 'c2 pays 180');
+    assert.deepEqual(find('command 1'), [{ status: 'replied', output: 2 }]);
+    assert.match(toText(find('command 5')), /the cable is stuck/);
   });
 
   it('finds a difference, and shrinks it to the workload and the event that cause it @slow', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../src/base/random.ts';
-import { edgeDifferences, handlerDifferences, routineDifferences } from './allowed-differences.ts';
+import { edgeDifferences, handlerDifferences, routineDifferences, transportDifferences } from './allowed-differences.ts';
 import { callDifferences } from './calls/call-differences.ts';
 import { drawCalls } from './calls/draw-calls.ts';
 import { type CallsSide, runCalls } from './calls/run-calls.ts';
@@ -8,6 +8,7 @@ import type { Comparison } from './compare.ts';
 import { drawEvents } from './routine-events.ts';
 import { runDay, type Side } from './run-day.ts';
 import { allWorkloads } from './workloads/all-workloads.ts';
+import { chargers } from './workloads/chargers.ts';
 import { queues } from './workloads/queues.ts';
 import { tanks } from './workloads/tanks.ts';
 
@@ -37,6 +38,24 @@ export const edge: Comparison<Side> = {
     return [
       { seed: day, workloads: [directTanks], events: [] },
       { seed: day, workloads: [tanksAtEdge], events: drawEvents(new SeededRandom(seed).fork('events')) },
+    ];
+  },
+};
+
+const chargersOverMqtt = chargers('mqtt');
+const chargerWays = ['session', 'listener', 'session', 'mqtt'] as const;
+
+export const transports: Comparison<Side> = {
+  name: 'transports',
+  summary: 'devices over MQTT on a calm day, and through sessions or at a listener with routine events',
+  allowed: transportDifferences,
+  run: runDay,
+  createSides(seed) {
+    const day = Math.ceil(seed / chargerWays.length);
+    const way = chargerWays.at((seed - 1) % chargerWays.length) ?? assert.fail('a seed is an integer');
+    return [
+      { seed: day, workloads: [chargersOverMqtt], events: [] },
+      { seed: day, workloads: [chargers(way)], events: drawEvents(new SeededRandom(seed).fork('events')) },
     ];
   },
 };
@@ -81,4 +100,4 @@ export const calls: Comparison<CallsSide> = {
 };
 
 /** What `npm run compare` runs. Each must show no difference with any seed. */
-export const comparisons: readonly Comparison[] = [routine, edge, handlers, calls];
+export const comparisons: readonly Comparison[] = [routine, edge, transports, handlers, calls];

@@ -6,7 +6,6 @@ import type { ClusterNode } from '../../src/node/cluster-node.ts';
 import type { NodeOptions } from '../../src/node/options/node-options.ts';
 import { SimCluster } from '../../src/testing/sim-cluster.ts';
 import { LoadBalancer } from './load-balancer.ts';
-import type { MqttDevice } from './mqtt-device.ts';
 import { WebServer } from './web-server.ts';
 
 const firstServers = ['a', 'b', 'c'];
@@ -40,7 +39,7 @@ export class Site {
   readonly voters: string[];
   /** The machines that have never run a node. */
   readonly spares: string[] = [...spareServers];
-  readonly devices: MqttDevice[] = [];
+  readonly devices: { reconnect(): void }[] = [];
   /** Starts the application's handlers on a server. */
   serve: (node: ClusterNode) => Promise<unknown> = async () => undefined;
   readonly #logger: NodeOptions['logger'];

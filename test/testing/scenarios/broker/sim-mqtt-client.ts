@@ -20,6 +20,8 @@ export interface SimClientOptions extends Partial<IConnectPacket> {
   readonly createWill?: () => NonNullable<IConnectPacket['will']>;
   /** Called after each successful CONNACK. */
   readonly onAdmitted?: (client: SimMqttClient) => void;
+  /** Called for each message that is added to `messages`. */
+  readonly onMessage?: (packet: IPublishPacket) => void;
 }
 
 /**
@@ -180,9 +182,11 @@ export class SimMqttClient {
   }
 
   #onPublish(packet: IPublishPacket, messageId: number): void {
-    if (packet.qos < 2 || !this.#incoming.has(messageId)) this.messages.push(packet);
+    const isNew = packet.qos < 2 || !this.#incoming.has(messageId);
+    if (isNew) this.messages.push(packet);
     if (packet.qos === 2) this.#incoming.add(messageId);
     if (packet.qos > 0 && this.acknowledges) this.#send({ cmd: packet.qos === 1 ? 'puback' : 'pubrec', messageId });
+    if (isNew) this.#options.onMessage?.(packet);
   }
 
   #onReceipt(messageId: number, isAccepted: boolean): void {
