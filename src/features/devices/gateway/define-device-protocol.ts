@@ -1,7 +1,6 @@
 import { isBytes } from '../../../base/data.ts';
 import { readField } from '../../../base/errors.ts';
 import { isTransient } from '../../../base/failures.ts';
-import { checkFlag, checkFunction, checkOptionNames } from '../../../base/option-checks.ts';
 import { bytesToText } from '../../../base/text.ts';
 import type { CommandFrame, DecodeContext, ProtocolDefinition } from '../api/device-definition.ts';
 import type {
@@ -16,8 +15,8 @@ import type {
   EncodedCommand,
 } from '../api/device.ts';
 import { addItems, findDeviceByName, frameToMessage, type ConnectionIdentity } from './frame-items.ts';
-import { callback, list, text } from '../../../config/kinds.ts';
-import { read } from '../../../config/read.ts';
+import { boolean, callback, code, having, list, text } from '../../../config/kinds.ts';
+import { methodOptions } from '../../../config/method-options.ts';
 import { framingField } from '../network/framing/framing-field.ts';
 
 /**
@@ -33,22 +32,23 @@ import { framingField } from '../network/framing/framing-field.ts';
 export function defineDeviceProtocol<State = Record<string, unknown>>(
   definition: ProtocolDefinition<State>,
 ): DeviceProtocol {
-  checkOptionNames(definition, fields, 'defineDeviceProtocol');
-  const { product = 'device', name = product, needsLogin = false, filters, topics } = definition;
-  checkFunction('option decode', readField(definition, 'decode') ?? null);
-  if (definition.encode !== undefined) checkFunction('option encode', readField(definition, 'encode'));
-  const frame =
-    definition.frame === undefined
-      ? undefined
-      : read(framingField, definition.frame, { ownerName: 'defineDeviceProtocol', path: ['frame'] });
-  checkFlag('option needsLogin', needsLogin);
+  // The two functions may be methods of a class.
+  const given = { ...definition, decode: readField(definition, 'decode'), encode: readField(definition, 'encode') };
+  const options = definitionFields.read('defineDeviceProtocol', given);
+  const { product, name = product, frame, needsLogin, filters, topics, subprotocols, identify } = options;
   return {
     name,
     frame,
     needsLogin,
     filters,
     topics,
-    ...readHandshakeOptions(definition, product),
+    subprotocols,
+    identify:
+      identify &&
+      ((handshake) => {
+        const id = identify(handshake);
+        return id === undefined ? undefined : { product, id };
+      }),
     decode: ({ topic, payload }, client) => {
       const connection = connectionOf(client);
       const bytes = new Uint8Array(payload);
@@ -79,35 +79,18 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
   };
 }
 
-const fields: ReadonlySet<string> = new Set([
-  'product',
-  'name',
-  'frame',
-  'needsLogin',
-  'subprotocols',
-  'identify',
-  'filters',
-  'topics',
-  'decode',
-  'encode',
-]);
-
-function readHandshakeOptions(
-  { subprotocols, identify }: Pick<ProtocolDefinition, 'subprotocols' | 'identify'>,
-  product: string,
-): Pick<DeviceProtocol, 'subprotocols' | 'identify'> {
-  const ownerName = 'defineDeviceProtocol';
-  if (subprotocols !== undefined) read(list(text()), subprotocols, { ownerName, path: ['subprotocols'] });
-  if (identify === undefined) return { subprotocols };
-  read(callback(), identify, { ownerName, path: ['identify'] });
-  return {
-    subprotocols,
-    identify: (handshake) => {
-      const id = identify(handshake);
-      return id === undefined ? undefined : { product, id };
-    },
-  };
-}
+const definitionFields = methodOptions({
+  product: text({ defaultValue: 'device' }),
+  name: text(),
+  frame: framingField,
+  needsLogin: boolean({ defaultValue: false }),
+  subprotocols: list(text()),
+  identify: callback<NonNullable<ProtocolDefinition['identify']>>(),
+  filters: list(text()),
+  topics: code<NonNullable<ProtocolDefinition['topics']>>('an array of { topic, device }', Array.isArray),
+  decode: having(callback(), { required: true }),
+  encode: callback(),
+});
 
 interface ConnectionState extends ConnectionIdentity {
   readonly handshake: AcceptedHandshake | undefined;
