@@ -114,7 +114,7 @@ describe('a comparison of two runs', () => {
 
   it('has a calm day on which chargers report, raise alarms, get commands and responses @slow', async () => {
     const observations = await runDay({ seed: 1, workloads: [chargers('session')], events: [] });
-    const find = (key: string): readonly unknown[] => observations.get(`chargers/${key}`) ?? [];
+    const find = (key: string): readonly unknown[] => [observations.get(`chargers/${key}`) ?? []].flat();
     assert.equal(observations.get('failure'), undefined);
     assert.equal(find('/device/charger/c1/message/property/report').length, 30);
     assert.deepEqual([find('/hot/c1')[0], find('/gone/fails'), find('/gone/c1')], ['raised', ['raised'], []]);

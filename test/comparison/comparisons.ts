@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../src/base/random.ts';
-import { edgeDifferences, handlerDifferences, routineDifferences, transportDifferences } from './allowed-differences.ts';
+import {
+  edgeDifferences,
+  handlerDifferences,
+  routineDifferences,
+  transportDifferences,
+} from './allowed-differences.ts';
 import { callDifferences } from './calls/call-differences.ts';
 import { drawCalls } from './calls/draw-calls.ts';
 import { type CallsSide, runCalls } from './calls/run-calls.ts';

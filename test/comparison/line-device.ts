@@ -7,7 +7,11 @@ export const linePort = 7000;
 export type Line = Readonly<Record<string, unknown>>;
 
 /** Calls `onLine` for each line of a connection, and returns the function that writes one. */
-export function exchangeLines(connection: Connection, onLine: (line: Line) => void, onClosed: () => void): (line: Line) => void {
+export function exchangeLines(
+  connection: Connection,
+  onLine: (line: Line) => void,
+  onClosed: () => void,
+): (line: Line) => void {
   let text = '';
   let isOpen = true;
   connection.listen({
@@ -85,7 +89,9 @@ export class LineDevice {
     const { servers, sim } = this.#site;
     while (this.#isOn) {
       const to = { host: servers[this.#turn++ % servers.length] ?? '', port: linePort };
-      const [dialed] = await Promise.allSettled([sim.network.machine('clients').connections.dial(to, { timeoutMs: 1000 })]);
+      const [dialed] = await Promise.allSettled([
+        sim.network.machine('clients').connections.dial(to, { timeoutMs: 1000 }),
+      ]);
       if (dialed.status === 'fulfilled') await this.#talk(dialed.value);
       this.#write = undefined;
       await this.#site.sleep(this.#reconnectsAtOnce ? 100 : 1000);

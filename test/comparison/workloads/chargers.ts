@@ -55,18 +55,27 @@ export function chargers(way: ChargerWay): Workload {
     subjects: { device: ids.map((id) => `charger/${id}`) },
     start(context) {
       const { site } = context;
-      const fleet = new Map(ids.map((id) => [id, way === 'mqtt' ? createMqttCharger(site, id) : createLineCharger(site, id)]));
+      const fleet = new Map(
+        ids.map((id) => [id, way === 'mqtt' ? createMqttCharger(site, id) : createLineCharger(site, id)]),
+      );
       const command = (n: number): Promise<unknown> =>
         site.app.devices.command('charger/wired', n % 5 === 0 ? 'unlock' : 'double', n);
       return {
         async serve(node) {
           node.devices.respond('charger', { price: (kwh, { id }) => `${id} pays ${Number(kwh) * 30}` });
-          if (way === 'listener') await startListener(node, { listen: `tcp://${node.name}:${linePort}`, insecure: true, protocol });
+          if (way === 'listener') {
+            await startListener(node, { listen: `tcp://${node.name}:${linePort}`, insecure: true, protocol });
+          }
           if (way === 'session') await serveSessions(node);
         },
-        prepare: async () => void (await Promise.all(fleet.values().map((charger) => charger.switchOn()))),
+        prepare: async () => {
+          await Promise.all(fleet.values().map((charger) => charger.switchOn()));
+        },
         run: async () => {
-          const charging = fleet.entries().filter(([id]) => id !== 'wired').map(([id, one]) => charge(context, id, one));
+          const charging = fleet
+            .entries()
+            .filter(([id]) => id !== 'wired')
+            .map(([id, one]) => charge(context, id, one));
           await Promise.all([...charging, makeRequests(context, 'command', 40, command)]);
         },
         finish: () => recordResults(context, way),
@@ -99,12 +108,17 @@ async function recordResults({ site, record }: WorkloadContext, way: ChargerWay)
   for await (const { topic, value } of stream.read({ untilNow: true, onGap: () => undefined })) {
     const content = readField(value, 'change') ?? readField(value, 'properties') ?? readField(value, 'data');
     // The frames of a listener have no ids, so one whose acknowledgement was lost is stored again.
-    if (way === 'listener' && topic.startsWith('/device/') && lastByTopic.get(topic) === JSON.stringify(content)) continue;
+    if (way === 'listener' && topic.startsWith('/device/') && lastByTopic.get(topic) === JSON.stringify(content)) {
+      continue;
+    }
     lastByTopic.set(topic, JSON.stringify(content));
     record(topic, content);
   }
   for (const id of ids) {
-    const [{ state, reason }, { properties }] = [await site.app.devices.get(`charger/${id}`), await site.app.devices.read(`charger/${id}`)];
+    const [{ state, reason }, { properties }] = [
+      await site.app.devices.get(`charger/${id}`),
+      await site.app.devices.read(`charger/${id}`),
+    ];
     record(`end of ${id}`, { state, reason, properties });
   }
 }
@@ -121,7 +135,13 @@ function createMqttCharger(site: Site, id: string): Charger {
       const [, , kind, name = ''] = topic.split('/');
       const message: Line = JSON.parse(payload.toString());
       if (kind === 'answer') responses.set(message['id'], message);
-      else device.client.publish(`${root}/reply`, JSON.stringify({ id: message['id'], ...carryOut(name, message['input']) }), 1);
+      else {
+        device.client.publish(
+          `${root}/reply`,
+          JSON.stringify({ id: message['id'], ...carryOut(name, message['input']) }),
+          1,
+        );
+      }
     },
   });
   let lastId = 0;
@@ -197,7 +217,12 @@ function serveCharger(node: ClusterNode, connection: Connection): void {
     const { id, reply, output, error } = line;
     if (error !== undefined) replies.get(reply)?.reject(error);
     else if (reply !== undefined) replies.get(reply)?.resolve(output);
-    else handle(line).then((result) => write({ ack: id, output: result }), () => connection.end());
+    else {
+      handle(line).then(
+        (result) => write({ ack: id, output: result }),
+        () => connection.end(),
+      );
+    }
   };
   const write = exchangeLines(connection, onLine, () => {
     void session?.close('lost');
