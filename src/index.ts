@@ -61,6 +61,8 @@ export type {
   BusRespondContext,
   BusRespondHandler,
   EventBus,
+  EventSource,
+  PublishFromReport,
   SubscriptionInfo,
   Undelivered,
 } from './cluster/bus/event-bus.ts';
@@ -83,7 +85,6 @@ export type { BusHooks } from './cluster/bus/hooks.ts';
 export type { BusLinkInfo } from './cluster/bus/link-info.ts';
 export type { BusObservable } from './cluster/bus/observe.ts';
 export type { PublishFromOptions } from './cluster/bus/method-fields.ts';
-export type { EventSource, PublishFromReport } from './cluster/bus/publish-from.ts';
 export { decodeWith } from './cluster/bus/schema.ts';
 
 // Errors

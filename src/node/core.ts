@@ -16,12 +16,13 @@ export type {
   BusRespondContext,
   BusRespondHandler,
   EventBus,
+  EventSource,
+  PublishFromReport,
   SubscriptionInfo,
   Undelivered,
 } from '../cluster/bus/event-bus.ts';
 export type { Explanation } from '../cluster/bus/explain.ts';
 export type { PublishFromOptions } from '../cluster/bus/method-fields.ts';
-export type { EventSource, PublishFromReport } from '../cluster/bus/publish-from.ts';
 export type { RsocketAccountAuthenticator, RsocketAuthenticator, RsocketClient } from '../cluster/link/link-options.ts';
 export {
   call,

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { isErrorCode, mayHaveRun } from '../../src/base/errors.ts';
+import * as busMethodFields from '../../src/cluster/bus/method-fields.ts';
 
 /** Options whose every name must stand in a document, in back quotes. */
 const documented: readonly (readonly [string, string, string])[] = [
@@ -21,20 +22,13 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/cluster/rpc/rpc-manager.ts', 'RpcInvokeOptions', 'docs/reference/rpc.md'],
   ['src/cluster/rpc/api.ts', 'InvokeOptions', 'docs/reference/rpc.md'],
   ['src/cluster/bus/api.ts', 'BusApi', 'docs/reference/bus.md'],
-  ['src/cluster/bus/api.ts', 'PublishOptions', 'docs/reference/bus.md'],
-  ['src/cluster/bus/api.ts', 'ConfirmOptions', 'docs/reference/bus.md'],
   ['src/cluster/bus/api.ts', 'Receipt', 'docs/reference/bus.md'],
   ['src/cluster/bus/api.ts', 'ConfirmReport', 'docs/reference/bus.md'],
-  ['src/cluster/bus/api.ts', 'SubscribeOptions', 'docs/reference/bus.md'],
-  ['src/cluster/bus/api.ts', 'OnlyValues', 'docs/reference/bus.md'],
+  ['src/cluster/bus/method-fields.ts', 'OnlyValues', 'docs/reference/bus.md'],
   ['src/cluster/bus/api.ts', 'BusSubscription', 'docs/reference/bus.md'],
-  ['src/cluster/bus/api.ts', 'RequestOptions', 'docs/reference/bus.md'],
-  ['src/cluster/bus/api.ts', 'RequestManyOptions', 'docs/reference/bus.md'],
   ['src/cluster/bus/event-bus.ts', 'EventBus', 'docs/reference/bus.md'],
-  ['src/cluster/bus/event-bus.ts', 'BusRequestOptions', 'docs/reference/bus.md'],
   ['src/cluster/bus/event-bus.ts', 'EventBusOptions', 'docs/reference/bus.md'],
-  ['src/cluster/bus/publish-from.ts', 'PublishFromOptions', 'docs/reference/bus.md'],
-  ['src/cluster/bus/publish-from.ts', 'PublishFromReport', 'docs/reference/bus.md'],
+  ['src/cluster/bus/event-bus.ts', 'PublishFromReport', 'docs/reference/bus.md'],
   ['src/cluster/bus/hooks.ts', 'BusHooks', 'docs/reference/bus.md'],
 ];
 
@@ -46,6 +40,19 @@ describe('the reference', () => {
       assert.ok(isErrorCode(code), code);
       assert.equal(!ran.startsWith('no'), mayHaveRun(code), `${code} ran: ${ran}`);
     }
+  });
+
+  it('names every option of the methods of the bus', () => {
+    const text = readFileSync('docs/reference/bus.md', 'utf8');
+    const words = new Set([...text.matchAll(/`([^`\n]+)`/g)].flatMap(([, code = '']) => code.split(/\W+/)));
+    const names = Object.values(busMethodFields).flatMap((one) =>
+      typeof one === 'number' ? [] : Object.keys(one.shape),
+    );
+    assert.ok(names.includes('concurrency'));
+    assert.deepEqual(
+      names.filter((name) => !words.has(name.replace(/Ms$/, ''))),
+      [],
+    );
   });
 
   for (const [source, name, document] of documented) {

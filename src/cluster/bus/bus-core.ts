@@ -41,6 +41,8 @@ import type {
   EventBus,
   EventBusDeps,
   EventBusOptions,
+  EventSource,
+  PublishFromReport,
   SubscriptionInfo,
   Undelivered,
 } from './event-bus.ts';
@@ -66,7 +68,7 @@ import type { Outlet } from './outlet.ts';
 import { checkPlainOptions, checkValueList, noOptions, readEventOptions } from './publish-options.ts';
 import { QueueBudget } from './queue-budget.ts';
 import { Publisher } from './publisher.ts';
-import { publishFrom, type EventSource, type PublishFromReport, type PublishFromTarget } from './publish-from.ts';
+import { publishFrom, type PublishFromTarget } from './publish-from.ts';
 import { createDroppedCounter } from './bus-metrics.ts';
 import { BusRequests } from './bus-requests.ts';
 import type { Tracing } from '../../io/metrics/tracing.ts';
@@ -229,11 +231,7 @@ export class BusCore implements EventBus {
 
   publish(topic: string, value: unknown, given: PublishOptions = noOptions): Receipt {
     if (this.#stopped) this.#throwStopped();
-    const isPlain = given === noOptions || (checkPlainOptions(given) && withoutMeta(given) === given);
-    return this.#publish(topic, value, isPlain ? given : this.#read(publishOptions, 'publish', given));
-  }
-
-  #publish(topic: string, value: unknown, options: PublishOptions): Receipt {
+    const options = given === noOptions ? given : this.#readForPublish(given);
     const { tracing } = this;
     const receipt =
       tracing === undefined
@@ -241,6 +239,11 @@ export class BusCore implements EventBus {
         : this.#publishTraced(tracing, topic, value, options);
     if (this.#onPublished !== undefined) this.#onPublished(topic);
     return receipt;
+  }
+
+  #readForPublish(given: PublishOptions): PublishOptions {
+    const isPlain = checkPlainOptions(given) && withoutMeta(given) === given;
+    return isPlain ? given : this.#read(publishOptions, 'publish', given);
   }
 
   /**
@@ -284,13 +287,13 @@ export class BusCore implements EventBus {
     return this.#publisher.broadcast(pattern, value, this.#read(publishOptions, 'broadcast', options));
   }
 
-  publishMany(topic: string, values: Iterable<unknown>, given: PublishOptions = noOptions): Receipt {
+  publishMany(topic: string, values: Iterable<unknown>, options: PublishOptions = noOptions): Receipt {
     checkValueList(values);
-    const options = given === noOptions ? given : this.#read(publishOptions, 'publishMany', given);
+    // Validate the options even if the list is empty.
+    if (options !== noOptions) this.#read(publishOptions, 'publishMany', options);
     let [local, nodes, groups, dropped] = [0, 0, 0, 0];
     for (const value of values) {
-      if (this.#stopped) this.#throwStopped();
-      const receipt = this.#publish(topic, value, options);
+      const receipt = this.publish(topic, value, options);
       local += receipt.local;
       nodes += receipt.nodes;
       groups += receipt.groups;
@@ -342,7 +345,7 @@ export class BusCore implements EventBus {
       publish: (value, onReport) => {
         if (this.#stopped) this.#throwStopped();
         if (level === 'accepted') {
-          onReport(this.#publish(topic, value, eventOptions), undefined);
+          onReport(this.publish(topic, value, eventOptions), undefined);
           return undefined;
         }
         return this.#sendConfirmed(topic, eventOptions, (options) => {

@@ -19,12 +19,12 @@ import type {
   SubscribeOptions,
   SubscriptionStats,
 } from './api.ts';
+import type { CreditSource } from '../rpc/credit-source.ts';
 import type { Explanation } from './explain.ts';
 import type { BusHooks } from './hooks.ts';
 import type { BusLinkInfo } from './link-info.ts';
 import type { PublishFromOptions, TapOptions } from './method-fields.ts';
 import type { BusObservable } from './observe.ts';
-import type { EventSource, PublishFromReport } from './publish-from.ts';
 
 /**
  * The event bus of one node, with RxJS. `BusApi` describes the shared methods; this interface adds more for programs.
@@ -69,6 +69,18 @@ export interface EventBus extends BusApi {
   subscriptions(): readonly SubscriptionInfo[];
   /** Counters of the event channels (*lanes*) to and from each known node. When a node stalls, its `inFlight` grows. */
   links(): readonly BusLinkInfo[];
+}
+
+/** A source of events: an iterable that is read, a source that is driven by credit, or an Observable that pushes. */
+export type EventSource = AsyncIterable<unknown> | CreditSource<unknown> | Observable<unknown>;
+
+/** The result of `publishFrom`. */
+export interface PublishFromReport {
+  readonly published: number;
+  /** Number of values that `overflow` dropped before they were published. */
+  readonly droppedAtSource: number;
+  /** The sum of all receipts. */
+  readonly receipt: Receipt;
 }
 
 /** Options of `request`. */

@@ -168,15 +168,15 @@ function deliverNow(
     return offerToFollowers(recipients.plain.concat(chosen), event, done);
   }
   if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
+  if (done !== undefined) return offerConfirmed(recipients.plain, event, done) + offerConfirmed(chosen, event, done);
   let acceptedCount = 0;
   const { only: soleUngrouped } = recipients;
-  if (soleUngrouped !== undefined) acceptedCount = offer(soleUngrouped, event, done) ? 1 : 0;
-  else acceptedCount = offerEach(recipients.plain, event, done);
-  return chosen.length === 0 ? acceptedCount : acceptedCount + offerEach(chosen, event, done);
-}
-
-function offer(subscriber: Subscriber, event: SharedEvent, done: Barrier | undefined): boolean {
-  return done === undefined ? subscriber.offer(event) : subscriber.offerConfirmed(event, done);
+  if (soleUngrouped !== undefined) acceptedCount = soleUngrouped.offer(event) ? 1 : 0;
+  else acceptedCount = offerEach(recipients.plain, event);
+  for (let index = 0; index < chosen.length; index += 1) {
+    if (chosen[index]?.offer(event) === true) acceptedCount += 1;
+  }
+  return acceptedCount;
 }
 
 /**
@@ -190,12 +190,17 @@ function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: 
   return deliverTiers(followers.toSorted(byPriority), event, done);
 }
 
-function offerEach(subscribers: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
+function offerEach(subscribers: readonly Subscriber[], event: SharedEvent): number {
   let acceptedCount = 0;
   for (let index = 0; index < subscribers.length; index += 1) {
-    const subscriber = subscribers[index];
-    if (subscriber !== undefined && offer(subscriber, event, done)) acceptedCount += 1;
+    if (subscribers[index]?.offer(event) === true) acceptedCount += 1;
   }
+  return acceptedCount;
+}
+
+function offerConfirmed(subscribers: readonly Subscriber[], event: SharedEvent, done: Barrier): number {
+  let acceptedCount = 0;
+  for (const subscriber of subscribers) if (subscriber.offerConfirmed(event, done)) acceptedCount += 1;
   return acceptedCount;
 }
 

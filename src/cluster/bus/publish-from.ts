@@ -14,29 +14,18 @@ import { Pending } from '../../base/pending.ts';
 import { BoundedQueue } from '../../base/collections/bounded-queue.ts';
 import type { Resolved } from '../../config/field.ts';
 import { captureContext } from '../../io/nodejs/async-context.ts';
-import type { ConfirmReport, OverflowPolicy, Receipt } from './api.ts';
+import type { ConfirmReport, OverflowPolicy } from './api.ts';
 import type { CreditSource } from '../rpc/credit-source.ts';
 import { ConfirmWindow, type ConfirmWindowDeps } from './confirm-window.ts';
 import { readCredit } from './credit-reader.ts';
+import type { EventSource, PublishFromReport } from './event-bus.ts';
 import { type publishFromOptions, queueLimit } from './method-fields.ts';
 import { estimateEventBytes } from './queue-budget.ts';
 import { closeSource, type Failure, SourceReader } from './source-reader.ts';
 import { namedPolicyQueueMax } from './subscribe-options.ts';
 import { createUnconfirmedError } from './unconfirmed.ts';
 
-/** A source of events: an iterable that is read, a source that is driven by credit, or an Observable that pushes. */
-export type EventSource = AsyncIterable<unknown> | CreditSource<unknown> | Observable<unknown>;
-
 type SourceOptions = Resolved<typeof publishFromOptions>;
-
-/** The result of `publishFrom`. */
-export interface PublishFromReport {
-  readonly published: number;
-  /** Number of values that `overflow` dropped before they were published. */
-  readonly droppedAtSource: number;
-  /** The sum of all receipts. */
-  readonly receipt: Receipt;
-}
 
 /** The bus operations that `publishFrom` uses, bound to one topic. */
 export interface PublishFromTarget extends Pick<ConfirmWindowDeps, 'clock' | 'publish'> {

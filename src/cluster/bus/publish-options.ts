@@ -26,7 +26,7 @@ export function readEventOptions<Options extends PublishOptions>(
  * options that need no conversion, so that the caller's object can be passed on. Returns false for all others.
  */
 export function checkPlainOptions(given: PublishOptions): boolean {
-  if (!isRecord(given) || Object.getPrototypeOf(given) !== Object.prototype) return false;
+  if (!isRecord(given) || given.constructor !== Object) return false;
   for (const name in given) if (name !== 'key' && name !== 'headers' && name !== 'exceptGroups') return false;
   const { key, headers, exceptGroups } = given;
   if (key !== undefined && typeof key !== 'string') return false;

@@ -15,6 +15,7 @@ import type {
 import type { Counter } from '../../io/metrics/api.ts';
 import type { Tracing } from '../../io/metrics/tracing.ts';
 import { captureContext } from '../../io/nodejs/async-context.ts';
+import { isInsideHandlerOf, trackHandler } from '../../io/nodejs/running-handlers.ts';
 import { traceHandler } from './bus-spans.ts';
 import { OwnEvent, type SharedEvent } from './event.ts';
 import { Barrier } from './barrier.ts';
@@ -23,7 +24,6 @@ import type { Progress } from './machine/group.ts';
 import { instantProgress, MemberProgress } from './member-progress.ts';
 import { defaultConcurrency, queueLimit } from './method-fields.ts';
 import type { QueueBudget } from './queue-budget.ts';
-import { isInsideHandlerOf, trackHandler } from './running-handlers.ts';
 import { type SettleCallbacks, type SharedResult, SubscriberState, type QueuedEvent } from './subscriber-state.ts';
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.ts';
 import { isThenable } from '../../base/thenable.ts';
@@ -215,8 +215,7 @@ export class Subscriber implements SubscriptionStats {
       {
         event: handlerEvent,
         context: captureContext(),
-        // The credit of its lanes limits a `block` subscription, which must take every event that has credit.
-        bytes: this.options.overflow === 'block' ? 0 : this.#host.budget.measure(event),
+        bytes: this.#measure(event),
         expiresAt: event.expiresAt,
         revision: this.revision,
         arrivedAt: state?.meter?.stamp(),
@@ -490,6 +489,11 @@ export class Subscriber implements SubscriptionStats {
     if (queue.size === longQueueSize) state.hasLongQueue = true;
     if (queued.before !== undefined && !queued.before.isOpen) queued.before.whenOpen(() => this.#advance());
     return true;
+  }
+
+  #measure(event: SharedEvent): number {
+    // The credit of its lanes limits a `block` subscription, which must take every event that has credit.
+    return this.options.overflow === 'block' ? 0 : this.#host.budget.measure(event);
   }
 
   #isOverLimit({ bytes, done }: QueuedEvent): boolean {

@@ -10,7 +10,7 @@
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 import { topicAlternativesMax, topicLengthMax } from '../../../base/limits.ts';
 import type { TopicPartition } from '../../../base/partition.ts';
-import { type CurrentGroupStrategy, groupStrategies } from '../group-strategies.ts';
+import { type CurrentGroupStrategy, groupStrategies } from '../api.ts';
 
 /**
  * The key of a row in the interest table, in which a node announces its subscriptions. The first letter is the kind of
