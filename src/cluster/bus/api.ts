@@ -7,7 +7,7 @@
  * with backpressure. A topic in *normal form* has a leading slash and no trailing one.
  */
 import type { CancelToken } from '../../base/cancel.ts';
-import type { ClusterError } from '../../base/errors.ts';
+import type { ClusterError, ErrorCode } from '../../base/errors.ts';
 import type { Tracing } from '../../io/metrics/tracing.ts';
 import type {
   ConfirmOptions,
@@ -142,6 +142,8 @@ export interface ConfirmReport extends Receipt {
   }[];
   /** True when the event was sent again after a lost link: delivery is then at least once. */
   readonly resent: boolean;
+  /** Set if other nodes miss the event because its value cannot be sent. The call then rejects with this code. */
+  readonly unsendable?: { readonly code: ErrorCode; readonly message: string };
 }
 
 /** A running subscription or responder. */

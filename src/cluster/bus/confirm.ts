@@ -280,7 +280,9 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     // Only the level `handled` needs a subscriber. The weaker ones are about the nodes that have subscribed.
     const isConfirmed =
       missing.length === 0 && sendResult.lostGroups === 0 && (confirmed.length > 0 || this.level !== 'handled');
-    run({ local, nodes, groups, dropped: dropped - this.#replacedCount, confirmed, missing, resent }, isConfirmed);
+    const report = { local, nodes, groups, dropped: dropped - this.#replacedCount, confirmed, missing, resent };
+    const { unsendable } = sendResult;
+    run(isConfirmed || unsendable === undefined ? report : { ...report, unsendable }, isConfirmed);
   }
 
   #outcome(): Pick<ConfirmReport, 'confirmed' | 'missing' | 'resent'> {

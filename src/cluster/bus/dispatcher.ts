@@ -51,6 +51,7 @@ export interface ObservedPublish {
   readonly receipt: Receipt;
   readonly accepted: readonly EventCopy[];
   readonly refused: readonly EventCopy[];
+  readonly unsendable?: SendResult['unsendable'];
   /** Number of groups that miss the event because no member could be chosen. */
   readonly lostGroups: number;
   /** Checks whether a node got its copies only for groups, so that other members can take its place. */
@@ -116,6 +117,7 @@ export class Dispatcher {
     });
     return {
       receipt,
+      unsendable: sent.unsendable,
       lostGroups,
       isOnlyForGroups: (node) =>
         event.route === undefined || this.#deps.outlet?.hasUngrouped(event.route, node) !== true,

@@ -209,6 +209,8 @@ export interface SendResult {
   readonly accepted: readonly EventCopy[];
   /** Copies refused by a full queue; also empty without a confirmation. */
   readonly refused: readonly EventCopy[];
+  /** Set if all copies were refused because the value cannot be encoded. */
+  readonly unsendable?: ConfirmReport['unsendable'];
 }
 
 /** Another node that responds to requests on a topic. */

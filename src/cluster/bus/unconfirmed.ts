@@ -6,7 +6,7 @@ type Why = ConfirmReport['missing'][number]['why'];
 
 const failures: Readonly<Record<Why, readonly [code: ErrorCode, description: string]>> = {
   'handler-failed': ['handler-failed', 'a handler has failed'],
-  dropped: ['unavailable', 'it was dropped: a queue was full, a subscription ended, or it expired or cannot be sent'],
+  dropped: ['unavailable', 'it was dropped: a queue was full, a subscription ended, or it expired'],
   refused: ['unavailable', 'the chosen member of a group has left'],
   'link-lost': ['link-lost', 'the connection was lost, and it may have arrived'],
   deadline: ['deadline-exceeded', 'the time is up, and it may still be handled'],
@@ -21,10 +21,14 @@ export function createUnconfirmedError(
   report: ConfirmReport,
   stopReason: string | undefined,
 ): ClusterError {
-  const { missing, dropped, confirmed } = report;
+  const { missing, dropped, confirmed, unsendable } = report;
   const [first] = missing;
   const subject = `an event on ${topic} is not confirmed`;
   if (stopReason !== undefined) return new ClusterError('stopped', `${subject}: ${stopReason}`, { details: report });
+  if (unsendable !== undefined) {
+    const context = { details: report, ran: confirmed.length > 0 };
+    return new ClusterError(unsendable.code, `${subject}: ${unsendable.message}`, context);
+  }
   if (first === undefined && dropped === 0) {
     return new ClusterError('no-responders', `${subject}: nobody has subscribed to it`, { details: report });
   }

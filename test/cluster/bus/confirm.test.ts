@@ -81,6 +81,16 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
+  it('rejects with the error of the codec for a value that cannot be sent', async () => {
+    const cluster = new TestCluster();
+    await cluster.add('a', 'b');
+    const subscription = cluster.bus('b').subscribe('/n', () => undefined);
+    await cluster.sim.settle(subscription.ready({ scope: 'cluster' }), 1000);
+    const confirmed = cluster.bus('a').publishConfirmed('/n', { cache: new WeakMap() });
+    await assert.rejects(confirmed, { code: 'invalid-value', message: /cache/ });
+    await cluster.stop();
+  });
+
   it('reports the results of handlers although the link was lost meanwhile', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');

@@ -2,7 +2,7 @@ import { ignoringSink } from '../../link/machine/ignoring-sink.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { appendItem, noItems } from '../../../base/collections/append-item.ts';
-import { ClusterError } from '../../../base/errors.ts';
+import { ClusterError, withoutCode } from '../../../base/errors.ts';
 import { WarningLog } from '../../../base/warning-log.ts';
 import type { NodeId } from '../../../base/ids.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
@@ -212,16 +212,18 @@ export class ClusterOutlet implements Outlet {
     // Without a route, the event goes only to `message.winners`, the nodes that were chosen for groups.
     const receivers = route === undefined ? emptyRoute : withoutBypassed(this.#asRoute(route), bypassed);
     if (receivers.peers.length + receivers.lanes.length === 0 && message.winners === undefined) return nothingSent;
+    const tally = new SendTally();
     let event: OutEvent | undefined;
     try {
       // If a peer has another codec, the event is also encoded in the basic form.
       event = this.#encoder.encode(message, this.#peers.hasBasicPeers);
     } catch (error) {
-      this.#onUnsendable(message.topic, error);
+      const { code, message: text } = this.#onUnsendable(message.topic, error);
+      tally.unsendable = { code, message: withoutCode(text) };
     }
-    const result = this.#sendToLanes(receivers, event, message);
+    this.#sendToLanes(receivers, event, message, tally);
     if (event !== undefined) releaseEncoded(event);
-    return result;
+    return tally;
   }
 
   /**
@@ -258,8 +260,8 @@ export class ClusterOutlet implements Outlet {
     { peers, lanes }: Pick<PeerRoute, 'peers' | 'lanes'>,
     event: OutEvent | undefined,
     message: Outgoing,
-  ): SendResult {
-    const tally = new SendTally();
+    tally: SendTally,
+  ): void {
     const { byNode, byLane } = message.winners ?? noWinners;
     for (const peer of peers) this.#offerShared(peer, event, findByNode(byNode, peer.id.name), tally);
     for (const winner of byNode) {
@@ -280,7 +282,6 @@ export class ClusterOutlet implements Outlet {
     }
     this.#metrics.sent.add(tally.accepted.length);
     this.#metrics.refused.add(tally.dropped);
-    return tally;
   }
 
   findResponders(topic: string): readonly RemoteResponder[] {
@@ -434,10 +435,11 @@ export class ClusterOutlet implements Outlet {
    * Reports a value that cannot be encoded, without making `publish` throw. Values are encoded only if another node has
    * subscribed, so the same call would otherwise succeed or throw depending on who is listening.
    */
-  #onUnsendable(topic: string, thrown: unknown): void {
+  #onUnsendable(topic: string, thrown: unknown): ClusterError {
     this.#metrics.unsendable.add();
     const error = ClusterError.from(thrown, 'invalid-value');
     this.#core.reportFault({ kind: 'unsendable', subscription: undefined, topic, error });
+    return error;
   }
 
   /**
@@ -584,6 +586,7 @@ function encodingFor(peer: Peer, event: OutEvent): OutEvent {
 class SendTally implements SendResult {
   accepted: EventCopy[] = noItems;
   refused: EventCopy[] = noItems;
+  unsendable: SendResult['unsendable'];
 
   get nodes(): number {
     const { accepted } = this;
