@@ -1,3 +1,15 @@
+import { waitMaxMs } from '../../../base/limits.ts';
+import type { Given } from '../../../config/field.ts';
+import { duration } from '../../../config/kinds.ts';
+import { methodOptions, signal } from '../../../config/method-options.ts';
+
+export const onlineOptions = methodOptions({
+  /** The longest wait. @defaultValue one minute more than `rate` needs */
+  timeoutMs: duration({ min: 0, max: waitMaxMs }),
+  /** Ends the wait with `cancelled`. The devices continue. */
+  signal: signal(),
+});
+
 /** What the devices of a simulation are doing, and have done since the start. */
 export interface SimulationStats {
   readonly devices: number;
@@ -35,8 +47,8 @@ export interface SimulatedDevice {
   readonly values: Readonly<Record<string, unknown>>;
 }
 
-/** Running simulated devices. They keep the process alive until `stop`. */
-export interface DeviceSimulation {
+/** Running simulated devices. They keep the process alive until `stop`, or the end of an `await using` block. */
+export interface DeviceSimulation extends AsyncDisposable {
   readonly ids: readonly string[];
   stats(): SimulationStats;
   find(id: string): SimulatedDevice | undefined;
@@ -44,10 +56,7 @@ export interface DeviceSimulation {
    * Resolves when all devices are online. Rejects with `deadline-exceeded` and the last problem, or with the error that
    * has stopped the devices.
    */
-  online(options?: {
-    /** Longest wait, in milliseconds. @defaultValue one minute more than `rate` needs */
-    readonly timeoutMs?: number;
-  }): Promise<void>;
+  online(options?: Given<typeof onlineOptions>): Promise<void>;
   /**
    * Resolves after `stop`. Rejects if the devices stop by themselves: the process has no more files or ports, or your
    * code has thrown.

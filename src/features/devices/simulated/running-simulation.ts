@@ -3,9 +3,11 @@ import { Listeners } from '../../../base/listeners.ts';
 import { Pending } from '../../../base/pending.ts';
 import { SeededRandom, shuffle } from '../../../base/random.ts';
 import { type Listen, waitUntil } from '../../../base/time/waiting.ts';
+import type { Given } from '../../../config/field.ts';
+import { unlessAborted } from '../../../base/abort-listener.ts';
 import { findSystemCode } from '../../../io/transport/transport-errors.ts';
 import { DeviceDriver, type DriverContext, type SimulationDeps } from './device-driver.ts';
-import type { DeviceSimulation, SimulatedDevice, SimulationStats } from './device-simulation.ts';
+import { type DeviceSimulation, onlineOptions, type SimulatedDevice, type SimulationStats } from './device-simulation.ts';
 import { DialQueue } from './dial-queue.ts';
 import type { SimulatedEvent } from './machine/device-plan.ts';
 import type { SimulationSettings } from './options.ts';
@@ -114,12 +116,14 @@ export class RunningSimulation implements DeviceSimulation {
     return { isOnline, isFailing: traits.fails.length > 0, values: machine.values.all };
   }
 
-  async online({ timeoutMs }: { readonly timeoutMs?: number } = {}): Promise<void> {
+  async online(options?: Given<typeof onlineOptions>): Promise<void> {
+    const { timeoutMs, signal } = onlineOptions.read('simulation.online', options);
     const counts = this.#counts;
     // A device that needs provisioning connects twice.
     const waitMs = timeoutMs ?? 60_000 + Math.ceil((2000 * counts.devices) / this.#settings.rate);
     const isDone = (): boolean => counts.online === counts.devices || this.#isStopping;
-    const isInTime = await waitUntil(this.#context.clock, waitMs, isDone, this.#listen);
+    const waiting = waitUntil(this.#context.clock, waitMs, isDone, this.#listen);
+    const isInTime = await (signal === undefined ? waiting : unlessAborted(waiting, signal));
     if (this.#isStopping) throw this.#error ?? new ClusterError('stopped', 'the simulation has stopped');
     if (isInTime) return;
     const text = `${counts.online} of ${counts.devices} simulated devices are online after ${waitMs} ms`;
@@ -144,6 +148,10 @@ export class RunningSimulation implements DeviceSimulation {
       this.#stopped.resolve(),
     );
     return this.#stopped.promise;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   #count(id: string, event: SimulatedEvent): void {
