@@ -213,7 +213,14 @@ async function createDeviceCalls(node: scalebus.ClusterNode): Promise<Record<str
   const { devices } = node;
   const broker = scalebus.createMqttBroker(node, { listen: '127.0.0.1:1883', allowAnonymous: true });
   await Promise.all([broker.start(), devices.put('pump/a')]);
+  const session = await devices.connect('pump', 'online');
   return {
+    'DeviceSessions.connect': (o) => devices.connect('pump', fresh(), o),
+    'DeviceSessions.respond': (o) => devices.respond('pump', { [fresh()]: ignore }, o),
+    'DeviceSession.connect': (o) => session.connect('pump', fresh(), o),
+    'DeviceSession.report': (o) => session.report({ speed: 1 }, o),
+    'DeviceSession.event': (o) => session.event('started', {}, o),
+    'DeviceSession.request': (o) => session.request('ask', {}, o),
     'Devices.list': (o) => devices.list(o),
     'Devices.count': (o) => devices.count(o),
     'Devices.watch': (o) => devices.watch(o),
