@@ -29,6 +29,7 @@ export interface ApiMethod {
 
 /** Parameters that have optional fields, but are things and not options. */
 const thingNames = new Set(['job', 'node', 'error', 'fixture', 'contract', 'product', 'sources']);
+const optionNames = new Set(['options', 'definition', 'filter']);
 /** Exported types that a program only meets through generic types, which the walk does not instantiate. */
 const receivedTypes = new Set(['KeyedObject']);
 /** The options of the generated methods of clients. Each is listed as a method of this name. */
@@ -115,7 +116,7 @@ class Walk {
     const received: ts.Type[] = [];
     for (const parameter of signature.parameters) {
       const parts = this.#partsOf(parameter);
-      const named = parts.filter((part) => !thingNames.has(parameter.name) && this.#isOptions(part)).flatMap((part) => part.getProperties());
+      const named = parts.filter((part) => this.#isOptions(parameter.name, part)).flatMap((part) => part.getProperties());
       if (named.length === 0) positionals.push(this.#describe(parameter));
       options.push(...named.filter(isPublicSymbol).map((one) => this.#describe(one)));
       const callbacks = parts.flatMap((part) => part.getCallSignatures());
@@ -132,10 +133,11 @@ class Walk {
     for (const type of [result, ...received]) this.#visitType(type);
   }
 
-  /** Options are an object of our own with an optional field, and without a method that must be there. */
-  #isOptions(type: ts.Type): boolean {
+  /** Options are an object of our own that is named so, or has an optional field and no method that must be there. */
+  #isOptions(parameter: string, type: ts.Type): boolean {
     if (!(type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection))) return false;
     if (type.symbol?.declarations?.every((one) => !isPublic(one)) === true && type.symbol.name !== '__type') return false;
+    if (thingNames.has(parameter) || optionNames.has(parameter)) return optionNames.has(parameter);
     const members = type.getProperties();
     const required = members.filter(({ flags }) => !(flags & ts.SymbolFlags.Optional));
     return required.length < members.length && required.every(({ flags }) => !(flags & ts.SymbolFlags.Method));

@@ -35,6 +35,8 @@ export const plainCalls: Record<string, Call> = {
   oneWay: (o) => scalebus.oneWay(o),
   stream: (o) => scalebus.stream(o),
   channel: (o) => scalebus.channel(o),
+  defineService: (o) => scalebus.defineService('walk', plus({ version: '1.0.0', methods: {} }, o)),
+  defineDeviceProtocol: (o) => scalebus.defineDeviceProtocol(plus({ decode: ignore }, o)),
   defineError: (o) => scalebus.defineError('walk-error', o),
   defineEvent: (o) => scalebus.defineEvent('/walk', o),
   defineJob: (o) => scalebus.defineJob('walk', o),
@@ -170,6 +172,9 @@ async function createWorkCalls({ jobs, objects }: scalebus.ClusterNode): Promise
     'Jobs.add': (o) => jobs.add('walk', o),
     'Jobs.list': (o) => jobs.list('walk', o),
     'Jobs.retry': (o) => jobs.retry('walk', 'absent', o),
+    'Jobs.retryAll': (o) => jobs.retryAll('walk', o),
+    'Jobs.cancelAll': (o) => jobs.cancelAll('walk', o),
+    'Jobs.removeAll': (o) => jobs.removeAll('walk', o),
     'Jobs.wait': (o) => jobs.wait('walk', 'later', o),
   };
 }
@@ -211,7 +216,7 @@ function toRange(options: object): Options {
 
 async function createDeviceCalls(node: scalebus.ClusterNode): Promise<Record<string, Call>> {
   const { devices } = node;
-  const broker = scalebus.createMqttBroker(node, { listen: '127.0.0.1:1883', allowAnonymous: true });
+  const broker = scalebus.createMqttBroker(node, { listen: 'a:1883', allowAnonymous: true, insecure: true });
   await Promise.all([broker.start(), devices.put('pump/a')]);
   const session = await devices.connect('pump', 'online');
   return {
@@ -253,7 +258,7 @@ function toListener(options: object): Options {
   const modbus = { connect: `modbus://a:${port}`, units: { 1: 'pump/a' }, registers: { speed: { holding: 0 } } };
   if (has(options, /^(?:every|answer|gap)/)) return plus({ ...modbus, insecure: true }, options);
   const scheme = has(options, /^(?:poll|onlineFor)/) ? 'http' : 'tcp';
-  return plus({ listen: `${scheme}://127.0.0.1:${port}` }, options);
+  return plus({ listen: `${scheme}://a:${port}`, insecure: true }, options);
 }
 
 /** Connects the clients to a real node on loopback, and returns the calls of their methods. */

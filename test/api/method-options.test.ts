@@ -11,7 +11,7 @@ import { type Call, createClientCalls, createNodeCalls, plainCalls, refusedCalls
 
 /** Methods whose objects are data and not options, which a program implements, or which drive the simulator itself. */
 const otherMethods =
-  /^(?:ClusterError|check[A-Z]\w+|Devices\.authenticate|MemoryRegistry\.\w+|(?:BusForwarding|Connections|Datagrams|DeviceLogin|DeviceProtocol|DeviceSignal|HostState|RecordCursor|RecordWriter|RegistryBackend|RegistryProvider|RuleNode|RuleStep|SimHost|SimNetwork|Simulator)(?:\.\w+)?)$/;
+  /^(?:ClusterError|check[A-Z]\w+|Devices\.authenticate|MemoryRegistry\.\w+|(?:BusForwarding|Connections|Datagrams|DeviceLogin|DeviceProtocol|DeviceSignal|HostState|RecordCursor|RecordWriter|RegistryBackend|RegistryProvider|RuleNode|RuleStep|SimHost|SimNetwork|Simulator|TlsSteps)(?:\.\w+)?)$/;
 /** Methods that only hand their options to another one, which has a row. Their types are still checked. */
 const forwardingMethods =
   /^(?:Subscribe|Respond|Serve|ScalebusModule\.for(?:Root|Client)|EventDefinition\.(?:consumer|read|subscribe)|DeviceListener\.update|BusApi\.staysLocal|SimCluster(?:\.node)?)$/;

@@ -1,9 +1,11 @@
 import { findDataError } from '../../base/data.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
-import { checkInteger, findStringMapError, secretOptionError } from '../../base/option-checks.ts';
+import { checkInteger, secretOptionError } from '../../base/option-checks.ts';
 import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../base/json-size.ts';
 import { losesDigits, parseExactJson } from '../../base/parse-json.ts';
 import { textToBytes } from '../../base/text.ts';
+import { map, text as anyText } from '../../config/kinds.ts';
+import { readArgument } from '../../config/method-options.ts';
 
 /** The fields of a message that can hold arbitrary values. */
 type DataName = 'value' | 'input';
@@ -113,9 +115,8 @@ export class SocketFrame {
   }
 
   headers(): Readonly<Record<string, string>> {
-    const headers = this.value('headers') ?? {};
-    const error = findStringMapError('headers', headers);
-    if (error !== undefined) throw error;
-    return { ...headers };
+    return readArgument('headers', headersField, this.value('headers') ?? {});
   }
 }
+
+const headersField = map(anyText({ min: 0 }), { expected: 'an object of strings' });

@@ -1,8 +1,8 @@
 import { ClusterError, readField } from '../../base/errors.ts';
-import { checkWord } from '../../base/option-checks.ts';
 import { callWire, nodesOf } from '../../host/operations/call-nodes.ts';
 import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.ts';
-import { duration, fields, having, list, size } from '../../config/kinds.ts';
+import { choice, duration, fields, having, list, size } from '../../config/kinds.ts';
+import { readArgument } from '../../config/method-options.ts';
 import { defineCommand, defineLocalCommand } from '../../host/commands/command.ts';
 import {
   positiveInteger,
@@ -248,7 +248,7 @@ function changeVoters(
 }
 
 function checkLoad(load: LoadRequest, request: OperationRequest): LoadRequest {
-  checkWord('kind', load.kind, new Set(['events', 'calls']));
+  readArgument('kind', choice(['events', 'calls']), load.kind);
   requireNode(request, load.to);
   return load;
 }

@@ -1,7 +1,9 @@
 import { decodeWith, type StandardSchema } from '../../cluster/bus/schema.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import type { Unlisten } from '../../base/listeners.ts';
-import { checkFunction, checkWord, optionError } from '../../base/option-checks.ts';
+import { checkFunction, optionError } from '../../base/option-checks.ts';
+import { choice } from '../../config/kinds.ts';
+import { readArgument } from '../../config/method-options.ts';
 import type { ConfigWatcher } from './config-watchers.ts';
 import type { ResourceKind } from '../../host/resource-kind.ts';
 import type { ResourceCommit, Resources } from './api.ts';
@@ -113,7 +115,7 @@ export class NodeResources implements Resources, ClusterConfig {
       throw optionError('the name of a kind', 'give a new name of small letters, digits and "-"', name);
     }
     for (const method of ['check', 'start']) checkFunction(`${method} of the kind ${name}`, readField(kind, method));
-    checkWord(`stage of the kind ${name}`, kind.stage ?? 'work', new Set(['settings', 'storage', 'work', 'listener']));
+    readArgument(`stage of the kind ${name}`, choice(['settings', 'storage', 'work', 'listener']), kind.stage ?? 'work');
     this.#takenKindNames.add(name);
     let remove: Unlisten | undefined = this.#whenRunning(({ commands }) => commands.define(name, kind));
     return () => {

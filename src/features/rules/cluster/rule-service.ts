@@ -14,12 +14,14 @@ import { must } from '../../../base/assert.ts';
 import { CancelSource, type CancelToken } from '../../../base/cancel.ts';
 import { after as later } from '../../../base/clock.ts';
 import { ClusterError, readField } from '../../../base/errors.ts';
-import { checkFlag, checkInteger, optionError } from '../../../base/option-checks.ts';
+import { checkInteger, optionError } from '../../../base/option-checks.ts';
 import { findHint } from '../check/rule-hints.ts';
 import { nodeSinksOf } from '../../../state/sinks/api/node-sinks-of.ts';
 import { finishWithPauses, type Sliced } from '../../../base/time/slices.ts';
 import { createYield } from '../../../base/time/turns.ts';
 import { shareOfHeap } from '../../../base/heap-table.ts';
+import { boolean } from '../../../config/kinds.ts';
+import { readArgument } from '../../../config/method-options.ts';
 import { compileRulesInSlices, resourceFields, type RuleSource } from '../rule-compiler.ts';
 import type { RuleActivity } from '../rule-view.ts';
 import { cancelOf } from '../../../cluster/rpc/cancel-of.ts';
@@ -82,19 +84,19 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
       },
       info: (query) => (query.here === true ? rules.info(query.name, query.key) : gatherInfo(node, query)),
       pause: ({ name, paused, discard = false, here = false }) => {
-        checkFlag('paused', paused);
-        checkFlag('discard', discard);
+        readArgument('paused', boolean(), paused);
+        readArgument('discard', boolean(), discard);
         if (!here) return pauseAll(node, { name, paused, discard });
         rules.pause(name, paused, discard);
         return { nodes: [node.name], missing: [] };
       },
       replay: ({ name, commands = false, here = false }) => {
-        checkFlag('commands', commands);
+        readArgument('commands', boolean(), commands);
         // A replay can outlast its call, so it must not inherit the deadline.
         return here ? outsideCalls(() => rules.replay(name, commands)) : replayInCluster(node, name, commands);
       },
       tap: ({ name, summary = false, here = false }) => {
-        checkFlag('summary', summary);
+        readArgument('summary', boolean(), summary);
         return withOverflow(here ? rules.tap(name, summary) : tapAll(node, name, summary), 'drop-oldest', 4096);
       },
       check: ({ text }) =>
