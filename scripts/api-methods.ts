@@ -1,6 +1,7 @@
 /** Lists the functions and methods that a program can reach from the package's entries, by asking the compiler. */
-import { dirname, resolve } from 'node:path';
-import ts from 'typescript';
+import assert from 'node:assert/strict';
+import { resolve } from 'node:path';
+import { API, type Checker, type Signature, type Symbol as TsSymbol, SymbolFlags, type Type, TypeFlags } from 'typescript-native/sync';
 import { entryPoints } from './api-surface.ts';
 
 /** What the types say about one option. */
@@ -38,118 +39,119 @@ const endingNames = new Set(['stop', 'close', 'release', 'unsubscribe', 'unregis
 
 /** Follows the exported values, their properties, their results, and the arguments that callbacks receive. */
 export function listApiMethods(): readonly ApiMethod[] {
-  const { config } = ts.readConfigFile('tsconfig.base.json', ts.sys.readFile) as { config: { compilerOptions: object } };
-  const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, '.');
-  const entries = Object.values(entryPoints).map((path) => resolve(path));
-  const host = ts.createCompilerHost(options);
-  host.jsDocParsingMode = ts.JSDocParsingMode.ParseNone;
-  // Libraries, and the code that features load by `import()`, only cost time here. Without them, their types are `any`.
-  host.resolveModuleNameLiterals = (literals, from) =>
-    literals.map(({ text, parent }) => ({
-      resolvedModule:
-        text.startsWith('.') && text.endsWith('.ts') && !ts.isCallExpression(parent)
-          ? { resolvedFileName: resolve(dirname(from), text), extension: ts.Extension.Ts }
-          : undefined,
-    }));
-  const program = ts.createProgram(entries, options, host);
-  const walk = new Walk(program.getTypeChecker());
-  for (const entry of entries) walk.visitEntry(program.getSourceFile(entry));
+  // The native compiler, because the other one needs 20 s for this.
+  using api = new API({ cwd: process.cwd() });
+  const config = resolve('tsconfig.build.json');
+  const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config);
+  assert.ok(project !== undefined, `${config} is missing`);
+  const walk = new Walk(project.checker);
+  for (const path of Object.values(entryPoints)) {
+    const file = project.program.getSourceFile(resolve(path));
+    const entry = file && project.checker.getSymbolAtLocation(file);
+    assert.ok(entry !== undefined, `${path} is missing`);
+    walk.visitEntry(entry);
+  }
   return [...walk.methods.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 class Walk {
   readonly methods = new Map<string, ApiMethod>();
-  readonly #checker: ts.TypeChecker;
-  readonly #seen = new Set<ts.Node | ts.Type>();
+  readonly #checker: Checker;
+  readonly #seen = new Set<string | number>();
 
-  constructor(checker: ts.TypeChecker) {
+  constructor(checker: Checker) {
     this.#checker = checker;
   }
 
-  visitEntry(file: ts.SourceFile | undefined): void {
-    const entry = file === undefined ? undefined : this.#checker.getSymbolAtLocation(file);
-    if (entry === undefined) throw new Error('an entry is missing');
+  visitEntry(entry: TsSymbol): void {
     for (const alias of this.#checker.getExportsOfModule(entry)) {
-      const symbol = alias.flags & ts.SymbolFlags.Alias ? this.#checker.getAliasedSymbol(alias) : alias;
-      if (alias.declarations?.some(ts.isTypeOnlyExportDeclaration) !== true) this.#visitMember(symbol);
+      const symbol = alias.flags & SymbolFlags.Alias ? this.#checker.getAliasedSymbol(alias) : alias;
+      if (symbol.flags & SymbolFlags.Value) this.#visitMember(symbol);
       else if (receivedTypes.has(alias.name)) this.#visitType(this.#checker.getDeclaredTypeOfSymbol(symbol));
       else if (optionTypes.has(alias.name)) this.#addOptionType(symbol);
     }
   }
 
-  #addOptionType(symbol: ts.Symbol): void {
+  #addOptionType(symbol: TsSymbol): void {
     const { name } = symbol;
-    const members = this.#checker.getDeclaredTypeOfSymbol(symbol).getProperties().filter(isPublicSymbol);
+    const members = this.#checker.getDeclaredTypeOfSymbol(symbol).getProperties().filter((one) => this.#isPublic(one));
     const options = members.map((one) => this.#describe(one));
     this.methods.set(name, { name, options, positionals: [], returnsItems: false, returnsHandle: false, returnsDisposable: false });
   }
 
-  #visitMember(symbol: ts.Symbol): void {
-    const declaration = symbol.declarations?.[0];
-    if (declaration === undefined || this.#seen.has(declaration) || !isPublic(declaration)) return;
-    this.#seen.add(declaration);
+  #visitMember(symbol: TsSymbol): void {
+    const [declaration] = symbol.declarations;
+    const place = `${declaration?.path}:${declaration?.index}`;
+    if (declaration === undefined || this.#seen.has(place) || !this.#isPublic(symbol)) return;
+    this.#seen.add(place);
     const type = this.#checker.getTypeOfSymbol(symbol).getNonNullableType();
     for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
-      this.#visitSignature(nameOf(symbol, declaration), signature);
+      const owner = symbol.flags & SymbolFlags.ClassMember ? `${symbol.getParent()?.name}.` : '';
+      this.#visitSignature(owner + symbol.name, signature);
     }
     this.#visitType(type);
   }
 
-  #visitType(type: ts.Type): void {
-    if (this.#seen.has(type)) return;
-    this.#seen.add(type);
-    if (type.isUnion()) for (const part of type.types) this.#visitType(part);
-    if (!(type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection))) return;
-    for (const member of type.getProperties()) this.#visitMember(member);
+  #visitType(type: Type): void {
+    if (this.#seen.has(type.id)) return;
+    this.#seen.add(type.id);
+    if (type.isUnionType()) for (const part of type.getTypes()) this.#visitType(part);
+    if (!(type.flags & (TypeFlags.Object | TypeFlags.Intersection))) return;
+    if (!isForeign(type)) for (const member of type.getProperties()) this.#visitMember(member);
     // A promise, array or iterable hands out its items.
-    const isForeign = type.symbol?.declarations?.every((one) => !isPublic(one)) === true;
-    if (isForeign) for (const item of this.#checker.getTypeArguments(type as ts.TypeReference)) this.#visitType(item);
+    else if (type.isTypeReference()) for (const item of this.#checker.getTypeArguments(type)) this.#visitType(item);
   }
 
-  #visitSignature(name: string, signature: ts.Signature): void {
-    const returned = signature.getReturnType();
+  /** Whether a member is ours, and stays in the package's declarations. */
+  #isPublic(symbol: TsSymbol): boolean {
+    if (/[#@]/.test(symbol.name) || symbol.declarations.some(({ path }) => path.includes('node_modules'))) return false;
+    return !symbol.getJsDocTags(this.#checker).some(({ name }) => name === 'internal');
+  }
+
+  #visitSignature(name: string, signature: Signature): void {
+    const returned = this.#checker.getReturnTypeOfSignature(signature);
     const result = (this.#checker.getAwaitedType(returned) ?? returned).getNonNullableType();
-    const resultNames = result.flags & ts.TypeFlags.StringLike ? [] : result.getProperties().map((one) => one.name);
+    const resultNames = result.flags & TypeFlags.StringLike ? [] : result.getProperties().map((one) => one.name);
     const earlier = this.methods.get(name);
     const options = [...(earlier?.options ?? [])];
     const positionals = [...(earlier?.positionals ?? [])];
-    const received: ts.Type[] = [];
-    for (const parameter of signature.parameters) {
+    const received: Type[] = [];
+    for (const parameter of signature.getParameters()) {
       const parts = this.#partsOf(parameter);
       const named = parts.filter((part) => this.#isOptions(parameter.name, part)).flatMap((part) => part.getProperties());
       if (named.length === 0) positionals.push(this.#describe(parameter));
-      options.push(...named.filter(isPublicSymbol).map((one) => this.#describe(one)));
+      options.push(...named.filter((one) => this.#isPublic(one)).map((one) => this.#describe(one)));
       const callbacks = parts.flatMap((part) => part.getCallSignatures());
-      received.push(...callbacks.flatMap((one) => one.parameters.map((given) => this.#checker.getTypeOfSymbol(given))));
+      received.push(...callbacks.flatMap((one) => one.getParameters().map((given) => this.#checker.getTypeOfSymbol(given))));
     }
     this.methods.set(name, {
       name,
       options: [...new Map(options.map((one) => [one.name, one])).values()],
       positionals,
-      returnsItems: resultNames.some((one) => one.startsWith('__@asyncIterator')),
+      returnsItems: resultNames.some((one) => one.includes('@asyncIterator')),
       returnsHandle: earlier?.returnsHandle === true || resultNames.some((one) => endingNames.has(one)),
-      returnsDisposable: earlier?.returnsDisposable === true || resultNames.some((one) => /^__@(asyncD|d)ispose/.test(one)),
+      returnsDisposable: earlier?.returnsDisposable === true || resultNames.some((one) => /@(asyncD|d)ispose/.test(one)),
     });
     for (const type of [result, ...received]) this.#visitType(type);
   }
 
   /** Options are an object of our own that is named so, or has an optional field and no method that must be there. */
-  #isOptions(parameter: string, type: ts.Type): boolean {
-    if (!(type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection))) return false;
-    if (type.symbol?.declarations?.every((one) => !isPublic(one)) === true && type.symbol.name !== '__type') return false;
+  #isOptions(parameter: string, type: Type): boolean {
+    if (!(type.flags & (TypeFlags.Object | TypeFlags.Intersection))) return false;
+    if (isForeign(type)) return false;
     if (thingNames.has(parameter) || optionNames.has(parameter)) return optionNames.has(parameter);
     const members = type.getProperties();
-    const required = members.filter(({ flags }) => !(flags & ts.SymbolFlags.Optional));
-    return required.length < members.length && required.every(({ flags }) => !(flags & ts.SymbolFlags.Method));
+    const required = members.filter(({ flags }) => !(flags & SymbolFlags.Optional));
+    return required.length < members.length && required.every(({ flags }) => !(flags & SymbolFlags.Method));
   }
 
-  #partsOf(symbol: ts.Symbol): readonly ts.Type[] {
+  #partsOf(symbol: TsSymbol): readonly Type[] {
     const declared = this.#checker.getTypeOfSymbol(symbol);
     const type = this.#checker.getBaseConstraintOfType(declared) ?? declared;
-    return type.isUnion() ? type.types : [type];
+    return type.isUnionType() ? type.getTypes() : [type];
   }
 
-  #describe(symbol: ts.Symbol): ApiOption {
+  #describe(symbol: TsSymbol): ApiOption {
     const parts = this.#partsOf(symbol);
     const names = new Set(parts.map((part) => part.getSymbol()?.name));
     return {
@@ -161,25 +163,8 @@ class Walk {
   }
 }
 
-function isPublicSymbol({ declarations = [] }: ts.Symbol): boolean {
-  return declarations.every(isPublic);
-}
-
-/** Whether a declaration is ours, and stays in the package's declarations. */
-function isPublic(declaration: ts.Declaration): boolean {
-  const { fileName, text } = declaration.getSourceFile();
-  if (fileName.includes('node_modules')) return false;
-  if (text.slice(declaration.pos, declaration.getStart()).includes('@internal')) return false;
-  const name = ts.getNameOfDeclaration(declaration);
-  const isHidden = (ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.NonPublicAccessibilityModifier) !== 0;
-  return !isHidden && !(name !== undefined && ts.isPrivateIdentifier(name));
-}
-
-function nameOf(symbol: ts.Symbol, declaration: ts.Declaration): string {
-  const owner = ts.findAncestor(
-    declaration.parent,
-    (node) => ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node) || ts.isTypeAliasDeclaration(node),
-  );
-  const ownerName = owner === undefined ? undefined : ts.getNameOfDeclaration(owner as ts.Declaration)?.getText();
-  return ownerName === undefined ? symbol.name : `${ownerName}.${symbol.name}`;
+/** Whether a type is one of the language or of a library. Mapped types such as `Omit` have our members, and are not. */
+function isForeign(type: Type): boolean {
+  const symbol = type.getSymbol();
+  return symbol !== undefined && symbol.name !== '__type' && symbol.declarations.every(({ path }) => path.includes('node_modules'));
 }
