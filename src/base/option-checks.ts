@@ -1,35 +1,10 @@
 import { ClusterError } from './errors.ts';
 
 /**
- * Run-time validation of options. Types do not exist at run time, so without these checks a misspelt option would
- * silently get its default value. Every error has the code `invalid-options`, and names the option, the expected value
- * and the given value.
+ * The errors for invalid options, and the checks of single arguments. An object of options is declared with
+ * `config/method-options.ts` instead. Every error has the code `invalid-options`, and names the option, the expected
+ * value and the given value.
  */
-
-/**
- * Throws unless `options` is an object whose keys are all in `names`. `ownerName` names the owner of the options in the
- * error message. The check does not allocate, so it is cheap enough to run on every call.
- */
-export function checkOptionNames(options: unknown, names: ReadonlySet<string>, ownerName: string): void {
-  const error = findOptionNameError(options, names, ownerName);
-  if (error !== undefined) throw error;
-}
-
-/** Like `checkOptionNames`, but returns the error instead of throwing it. */
-export function findOptionNameError(
-  options: unknown,
-  names: ReadonlySet<string>,
-  ownerName: string,
-): ClusterError | undefined {
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
-    return optionError(`the options of ${ownerName}`, `give an object of ${listOf(names)}`, options);
-  }
-  for (const name in options) {
-    if (names.has(name)) continue;
-    return new ClusterError('invalid-options', `${ownerName} takes no option ${name}; give ${listOf(names)}`);
-  }
-  return undefined;
-}
 
 /** `T` with `undefined` excluded from the type of each field. */
 export type Defined<T> = { [Name in keyof T]: Exclude<T[Name], undefined> };
@@ -52,22 +27,10 @@ export function checkFunction(option: string, value: unknown): void {
   if (typeof value !== 'function') throw optionError(option, 'give a function', value);
 }
 
-/** Throws unless a value is a finite number in a range. */
-export function checkNumber(option: string, value: unknown, min: number, max: number): void {
-  if (typeof value === 'number' && value >= min && value <= max) return;
-  throw optionError(option, `give a number ${rangeOf(min, max)}`, value);
-}
-
 /** Throws unless a value is an integer in a range. */
 export function checkInteger(option: string, value: unknown, min: number, max: number): void {
   if (Number.isInteger(value) && Number(value) >= min && Number(value) <= max) return;
   throw optionError(option, `give an integer ${rangeOf(min, max)}`, value);
-}
-
-/** Throws unless a value is one of the given strings. */
-export function checkWord(option: string, value: unknown, words: ReadonlySet<string>): void {
-  if (typeof value === 'string' && words.has(value)) return;
-  throw optionError(option, `give one of ${listOf(words)}`, value);
 }
 
 /** Throws unless a value is true or false. */
@@ -121,8 +84,4 @@ export function describeGiven(value: unknown): string {
 
 function rangeOf(min: number, max: number): string {
   return max >= Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
-}
-
-function listOf(words: ReadonlySet<string>): string {
-  return [...words].join(', ');
 }

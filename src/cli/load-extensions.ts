@@ -1,5 +1,6 @@
 import { ClusterError } from '../base/errors.ts';
-import { checkFunction, checkOptionNames } from '../base/option-checks.ts';
+import { checkFunction } from '../base/option-checks.ts';
+import { checkOptionNames } from '../config/option-names.ts';
 import { importModule, moduleError } from '../host/commands/import-module.ts';
 import type { ClusterNode } from '../node/cluster-node.ts';
 import type { NodeExtension } from '../node/node-extension.ts';

@@ -3,8 +3,8 @@ import { optionError } from '../base/option-checks.ts';
 import { findSimilarName } from './similar-names.ts';
 
 /**
- * Refuses an unknown option, in the words of `methodOptions`. It is for the code that browsers load, which cannot
- * afford the size of the declared fields.
+ * Refuses an unknown option, in the words of `methodOptions`. It is for names that are only known at run time, and for
+ * the code that browsers load, which cannot afford the size of the declared fields.
  */
 export function checkOptionNames(options: unknown, names: ReadonlySet<string>, method: string): void {
   const known = [...names];

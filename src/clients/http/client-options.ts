@@ -47,4 +47,8 @@ export const clientCallOptions = methodOptions({
     pattern: /^[!#-~](?:[ -~]*[!#-~])?$/,
     expected: `1 to ${keyLengthMax} ASCII characters, without spaces or quotes around them`,
   }),
+  /** The time until the call fails with `deadline-exceeded`. @defaultValue the `timeout` of the client */
+  timeoutMs: duration({ max: 0x7fff_ffff }),
+  /** Cancels the call. */
+  signal: signal(),
 });

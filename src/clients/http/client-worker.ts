@@ -263,7 +263,7 @@ export class ClientWorker {
         const { tasks } = await this.#requests.request<{ tasks: [SettledTask] }>(
           'work/settle',
           body,
-          this.#leaseMs / 3,
+          { timeoutMs: Math.min(this.#requests.timeoutMs, this.#leaseMs / 3) },
         );
         const [{ status, error }] = tasks;
         if (error !== undefined) this.#report(new ClusterError('remote', error));

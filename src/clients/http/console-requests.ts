@@ -4,12 +4,15 @@ import { optionError } from '../../base/option-checks.ts';
 import { toJson } from '../../base/plain-json.ts';
 import { retryDelayMs } from '../../base/time/backoff.ts';
 import { sleep } from '../../base/time/waiting.ts';
-import { clientOptions } from './client-options.ts';
+import type { Resolved } from '../../config/field.ts';
+import { type clientCallOptions, clientOptions } from './client-options.ts';
 import type { ClusterClientOptions } from './client-types.ts';
 
 /** Idle timeout of an event stream. The node sends a comment every 15 s. */
 const idleTimeoutMs = 45_000;
 const refusalBackoff = { backoffMs: 20, backoffMaxMs: 500 };
+
+type RequestOptions = Resolved<typeof clientCallOptions>;
 
 /**
  * The HTTP layer of `createClient`. It sends requests to a *console*, the web server of a node, with paths below
@@ -32,18 +35,16 @@ export class ConsoleRequests {
     this.#token = token;
   }
 
-  /** Sends a POST, or a GET if `body` is `undefined`, and parses the JSON response. `key` is an idempotency key. */
-  async request<Result>(
-    path: string,
-    body: string | undefined,
-    limitMs: number = Infinity,
-    key?: string,
-  ): Promise<Result> {
-    const signal = AbortSignal.timeout(Math.ceil(Math.min(this.timeoutMs, limitMs)));
+  /** Sends a POST, or a GET if `body` is `undefined`, and parses the JSON response. */
+  async request<Result>(path: string, body: string | undefined, options: RequestOptions = {}): Promise<Result> {
+    const { timeoutMs = this.timeoutMs, signal, idempotencyKey } = options;
+    const deadline = AbortSignal.timeout(Math.ceil(timeoutMs));
     try {
-      return JSON.parse(await (await this.#send(path, body, signal, key)).text());
+      const either = signal === undefined ? deadline : AbortSignal.any([deadline, signal]);
+      return JSON.parse(await (await this.#send(path, body, either, idempotencyKey)).text());
     } catch (cause) {
-      throw toFailure(cause, signal);
+      if (signal?.aborted === true) throw new ClusterError('cancelled', 'the signal was aborted', { cause });
+      throw toFailure(cause, deadline);
     }
   }
 
@@ -51,12 +52,12 @@ export class ConsoleRequests {
    * Like `request`, but repeats it within the timeout while a stopping node refuses it. A load balancer passes the next
    * attempt to another node.
    */
-  async requestAnyNode<Result>(path: string, body: string | undefined, key?: string): Promise<Result> {
-    const endMs = this.clock.now() + this.timeoutMs;
+  async requestAnyNode<Result>(path: string, body: string | undefined, options: RequestOptions = {}): Promise<Result> {
+    const endMs = this.clock.now() + (options.timeoutMs ?? this.timeoutMs);
     let refusal: unknown;
     for (let retries = 0; ; retries += 1) {
       try {
-        return await this.request(path, body, Math.max(1, endMs - this.clock.now()), key);
+        return await this.request(path, body, { ...options, timeoutMs: Math.max(1, endMs - this.clock.now()) });
       } catch (error) {
         if (readField(error, 'code') === 'stopped' && readField(error, 'ran') === false) refusal = error;
         // That node may have closed its port by now.

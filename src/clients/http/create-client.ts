@@ -40,11 +40,11 @@ export function createClient(url: string, options: ClusterClientOptions = {}): C
     append: (stream, value, appendOptions) => post(['streams', stream, 'append'], { ...appendOptions, value }),
     publish: (topic, value, publishOptions) => post(['publish'], { ...publishOptions, topic, value }),
     call: async (service, method, input, callOptions) => {
-      const { idempotencyKey } = clientCallOptions.read('client.call', callOptions);
-      const query = new URLSearchParams({ timeoutMs: String(requests.timeoutMs) });
+      const settings = clientCallOptions.read('client.call', callOptions);
+      const query = new URLSearchParams({ timeoutMs: String(settings.timeoutMs ?? requests.timeoutMs) });
       if (typeof service === 'object') query.set('version', service.version);
       const path = ['services', toName(service), method].map((part) => encodeURIComponent(part)).join('/');
-      return requests.requestAnyNode(`${path}?${query.toString()}`, toBody(input), idempotencyKey);
+      return requests.requestAnyNode(`${path}?${query.toString()}`, toBody(input), settings);
     },
     work: async (request, handler, workOptions = {}) => new ClientWorker(requests, request, handler, workOptions).run(),
   };

@@ -6,8 +6,9 @@
  */
 import type { Observable } from 'rxjs';
 import { ClusterError } from '../../base/errors.ts';
-import { checkOptionNames, describeGiven, optionError } from '../../base/option-checks.ts';
+import { describeGiven, optionError } from '../../base/option-checks.ts';
 import { findTopicError, segmentToText, topicSegment } from '../../base/topic.ts';
+import { checkOptionNames } from '../../config/option-names.ts';
 import type {
   BusApi,
   BusEvent,

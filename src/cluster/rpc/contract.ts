@@ -6,7 +6,8 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { readField } from '../../base/errors.ts';
 import { addHash, hashText } from '../../base/hash.ts';
 import { serviceNameBytesMax } from '../../base/limits.ts';
-import { checkFlag, checkObject, checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { checkFlag, checkObject, optionError } from '../../base/option-checks.ts';
+import { checkOptionNames } from '../../config/option-names.ts';
 import type { MethodDescription, MethodKind, ServiceDescription } from './api.ts';
 
 /** A kind of error, without its types. */

@@ -1,6 +1,7 @@
 import { detailsMax } from '../../base/error-body.ts';
 import { ClusterError, type ErrorCode, readField } from '../../base/errors.ts';
-import { checkOptionNames, optionError } from '../../base/option-checks.ts';
+import { optionError } from '../../base/option-checks.ts';
+import { checkOptionNames } from '../../config/option-names.ts';
 import { decodeWith, type TypedSchema } from '../bus/schema.ts';
 import { checkRpcName, type ErrorDescription } from './contract.ts';
 

@@ -57,11 +57,11 @@ export interface RpcManager extends RpcApi {
   current(): CallContext | undefined;
   /** @internal Sets the store of responses, so that this node accepts calls with an idempotency key. */
   keepAnswers(responseStore: ResponseStore): void;
-  /** Withdraws all registrations. Resolves true when all peers know it, false when time is up first. */
+  /** @internal Withdraws all registrations. Resolves true when all peers know it, false when time is up first. */
   withdraw(timeoutMs: number): Promise<boolean>;
   /** Refuses new calls as `not-executed`. */
   refuse(): void;
-  /** Waits for the running handlers. When time is up first, it ends their calls and resolves false. */
+  /** @internal Waits for the running handlers. When time is up first, it ends their calls and resolves false. */
   finish(drainMs: number): Promise<boolean>;
 }
 

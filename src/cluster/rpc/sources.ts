@@ -1,6 +1,8 @@
 import type { Observable } from 'rxjs';
 import { isObservable } from 'rxjs/internal/util/isObservable';
-import { checkFunction, checkNumber, checkWord, optionError } from '../../base/option-checks.ts';
+import { checkFunction, optionError } from '../../base/option-checks.ts';
+import { choice, number } from '../../config/kinds.ts';
+import { readArgument } from '../../config/method-options.ts';
 import type { CreditRequest, CreditSource } from './credit-source.ts';
 import type { OverflowPolicy } from '../bus/api.ts';
 
@@ -33,8 +35,8 @@ export function withOverflow<T>(
   policy: LossyPolicy,
   queueMax: number = observableQueueMax,
 ): LossySource<T> {
-  checkWord('policy', policy, lossyPolicies);
-  checkNumber('queueMax', queueMax, 1, Number.MAX_SAFE_INTEGER);
+  readArgument('policy', choice([...lossyPolicies]), policy);
+  readArgument('queueMax', number({ min: 1 }), queueMax);
   if (!isObservable(source)) throw optionError('source', 'give an Observable', source);
   return { kind: 'lossy', source, policy, queueMax };
 }

@@ -1,8 +1,10 @@
 import { isData, isPlainObject, notData, isStringLike } from '../../base/data.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { hasToJson, instanceToData } from '../../base/instances.ts';
-import { checkFunction, checkOptionNames, describeGiven, optionError } from '../../base/option-checks.ts';
+import { describeGiven, optionError } from '../../base/option-checks.ts';
 import { setJsonEncoder } from '../../base/plain-json.ts';
+import { callback } from '../../config/kinds.ts';
+import { methodOptions } from '../../config/method-options.ts';
 import type { PlainData } from './plain-data-type.ts';
 
 /** How the instances of a registered class are converted. */
@@ -26,7 +28,7 @@ interface RegisteredClass {
 
 const byName = new Map<string, RegisteredClass>();
 const byPrototype = new WeakMap<object, RegisteredClass>();
-const optionNames = new Set(['encode', 'decode']);
+const classOptions = methodOptions({ encode: callback(), decode: callback() });
 
 /**
  * Lets the instances of a class arrive as instances, on all nodes of this process. `name` is sent and stored with them.
@@ -46,11 +48,9 @@ export function registerClass<Instance extends object, Data = PlainData<Instance
     throw optionError('the name of a class', 'give 1 to 64 letters, digits, ".", "_" or "-"', name);
   }
   checkClass(name, type);
-  checkOptionNames(options, optionNames, 'registerClass');
+  classOptions.read('registerClass', options);
   const { prototype, name: className } = type;
   const { encode = instanceToData, decode = (data: unknown) => withPrototype(data, prototype) } = options;
-  checkFunction('encode', encode);
-  checkFunction('decode', decode);
   if (options.decode === undefined && (options.encode !== undefined || hasToJson(prototype))) {
     throw new ClusterError('invalid-options', `class ${name} has encode or toJSON, so it needs the option decode`);
   }

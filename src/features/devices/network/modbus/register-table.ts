@@ -2,9 +2,10 @@
  * The option `registers` of a Modbus listener, which maps each property of a device to its address and data type. This
  * file declares and validates that table, and groups its rows into blocks, so that a poll needs few requests.
  */
-import { checkInteger, checkOptionNames, optionError } from '../../../../base/option-checks.ts';
+import { checkInteger, optionError } from '../../../../base/option-checks.ts';
 import type { Given } from '../../../../config/field.ts';
 import { boolean, choice, count, either, fields, list, number, text } from '../../../../config/kinds.ts';
+import { checkOptionNames } from '../../../../config/option-names.ts';
 import { type ModbusArea, type Register, wordCounts } from './register-values.ts';
 
 /** Max registers in one read request, according to the Modbus standard. */
