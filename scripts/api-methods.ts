@@ -1,7 +1,17 @@
 /** Lists the functions and methods that a program can reach from the package's entries, by asking the compiler. */
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
-import { API, type Checker, type Signature, type Symbol as TsSymbol, SymbolFlags, type Type, TypeFlags } from 'typescript-native/sync';
+import type { Node } from 'typescript-native/ast';
+import { isClassDeclaration, isInterfaceDeclaration, isTypeAliasDeclaration } from 'typescript-native/ast/is';
+import {
+  API,
+  type Checker,
+  type Signature,
+  type Symbol as TsSymbol,
+  SymbolFlags,
+  type Type,
+  TypeFlags,
+} from 'typescript-native/sync';
 import { entryPoints } from './api-surface.ts';
 
 /** What the types say about one option. */
@@ -30,7 +40,7 @@ export interface ApiMethod {
 
 /** Parameters that have optional fields, but are things and not options. */
 const thingNames = new Set(['job', 'node', 'error', 'fixture', 'contract', 'product', 'sources']);
-const optionNames = new Set(['options', 'definition', 'filter']);
+const optionNames = new Set(['options', 'definition', 'parts', 'filter']);
 /** Exported types that a program only meets through generic types, which the walk does not instantiate. */
 const receivedTypes = new Set(['KeyedObject']);
 /** The options of the generated methods of clients. Each is listed as a method of this name. */
@@ -46,8 +56,8 @@ export function listApiMethods(): readonly ApiMethod[] {
   assert.ok(project !== undefined, `${config} is missing`);
   const walk = new Walk(project.checker);
   for (const path of Object.values(entryPoints)) {
-    const file = project.program.getSourceFile(resolve(path));
-    const entry = file && project.checker.getSymbolAtLocation(file);
+    const file: Node | undefined = project.program.getSourceFile(resolve(path));
+    const entry: TsSymbol | undefined = file && project.checker.getSymbolAtLocation(file);
     assert.ok(entry !== undefined, `${path} is missing`);
     walk.visitEntry(entry);
   }
@@ -74,9 +84,19 @@ class Walk {
 
   #addOptionType(symbol: TsSymbol): void {
     const { name } = symbol;
-    const members = this.#checker.getDeclaredTypeOfSymbol(symbol).getProperties().filter((one) => this.#isPublic(one));
+    const members = this.#checker
+      .getDeclaredTypeOfSymbol(symbol)
+      .getProperties()
+      .filter((one) => this.#isPublic(one));
     const options = members.map((one) => this.#describe(one));
-    this.methods.set(name, { name, options, positionals: [], returnsItems: false, returnsHandle: false, returnsDisposable: false });
+    this.methods.set(name, {
+      name,
+      options,
+      positionals: [],
+      returnsItems: false,
+      returnsHandle: false,
+      returnsDisposable: false,
+    });
   }
 
   #visitMember(symbol: TsSymbol): void {
@@ -86,7 +106,7 @@ class Walk {
     this.#seen.add(place);
     const type = this.#checker.getTypeOfSymbol(symbol).getNonNullableType();
     for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
-      const owner = symbol.flags & SymbolFlags.ClassMember ? `${symbol.getParent()?.name}.` : '';
+      const owner = symbol.flags & SymbolFlags.ClassMember ? `${findOwnerName(declaration.resolve())}.` : '';
       this.#visitSignature(owner + symbol.name, signature);
     }
     this.#visitType(type);
@@ -118,11 +138,15 @@ class Walk {
     const received: Type[] = [];
     for (const parameter of signature.getParameters()) {
       const parts = this.#partsOf(parameter);
-      const named = parts.filter((part) => this.#isOptions(parameter.name, part)).flatMap((part) => part.getProperties());
+      const named = parts
+        .filter((part) => this.#isOptions(parameter.name, part))
+        .flatMap((part) => part.getProperties());
       if (named.length === 0) positionals.push(this.#describe(parameter));
       options.push(...named.filter((one) => this.#isPublic(one)).map((one) => this.#describe(one)));
       const callbacks = parts.flatMap((part) => part.getCallSignatures());
-      received.push(...callbacks.flatMap((one) => one.getParameters().map((given) => this.#checker.getTypeOfSymbol(given))));
+      received.push(
+        ...callbacks.flatMap((one) => one.getParameters().map((given) => this.#checker.getTypeOfSymbol(given))),
+      );
     }
     this.methods.set(name, {
       name,
@@ -130,7 +154,8 @@ class Walk {
       positionals,
       returnsItems: resultNames.some((one) => one.includes('@asyncIterator')),
       returnsHandle: earlier?.returnsHandle === true || resultNames.some((one) => endingNames.has(one)),
-      returnsDisposable: earlier?.returnsDisposable === true || resultNames.some((one) => /@(asyncD|d)ispose/.test(one)),
+      returnsDisposable:
+        earlier?.returnsDisposable === true || resultNames.some((one) => /@(asyncD|d)ispose/.test(one)),
     });
     for (const type of [result, ...received]) this.#visitType(type);
   }
@@ -163,8 +188,18 @@ class Walk {
   }
 }
 
+function findOwnerName(node: Node | undefined): string | undefined {
+  if (node === undefined) return undefined;
+  const isOwner = isInterfaceDeclaration(node) || isClassDeclaration(node) || isTypeAliasDeclaration(node);
+  return isOwner ? node.name?.text : findOwnerName(node.parent);
+}
+
 /** Whether a type is one of the language or of a library. Mapped types such as `Omit` have our members, and are not. */
 function isForeign(type: Type): boolean {
   const symbol = type.getSymbol();
-  return symbol !== undefined && symbol.name !== '__type' && symbol.declarations.every(({ path }) => path.includes('node_modules'));
+  return (
+    symbol !== undefined &&
+    symbol.name !== '__type' &&
+    symbol.declarations.every(({ path }) => path.includes('node_modules'))
+  );
 }

@@ -25,9 +25,6 @@
  * the general reader in `read.ts`, which also writes every error.
  */
 import { readField } from '../base/errors.ts';
-import { optionError } from '../base/option-checks.ts';
-import { isDate } from '../base/data.ts';
-import { isRecord } from './field-errors.ts';
 import type { Field, FieldError, Form, Group, LeafForm, Resolved, ResolvedShape, Shape } from './field.ts';
 import { code, fields } from './kinds.ts';
 import { fromCode, isValidLeaf } from './read-leaf.ts';
@@ -53,7 +50,9 @@ export function methodOptions(shape: Shape): Group & { read(method: string, opti
     read(method, options) {
       plan ??= createPlan(shape);
       if (options === undefined && plan.requiredCount === 0) return plan.defaults;
-      return findValidOptions(plan, options) ?? readWithErrors(group, method, options === undefined ? {} : options);
+      return (
+        findValidOptions(plan, options) ?? read(group, options === undefined ? {} : options, { ownerName: method })
+      );
     },
   };
 }
@@ -174,12 +173,4 @@ function findValidNested(field: Field, given: unknown, needsUnit: boolean): unkn
 
 function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
-}
-
-function readWithErrors(group: Group, method: string, options: unknown): unknown {
-  // A signal, duration or promise in place of the options has no own keys, and would pass as `{}`.
-  if (isRecord(options) && (Symbol.toStringTag in options || isDate(options))) {
-    throw optionError(`the options of ${method}`, 'give a plain object with named options', options);
-  }
-  return read(group, options, { ownerName: method });
 }

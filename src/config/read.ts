@@ -105,7 +105,7 @@ function readForm(field: Field, context: ReadContext): unknown {
 
 function readMap(field: Field, { item, max = Infinity }: Form & { kind: 'map' }, context: ReadContext): unknown {
   const { value } = context;
-  if (!isRecord(value) || Symbol.iterator in value) return recordExpectedError(field, context, 'type');
+  if (!hasNamedFields(value) || Symbol.iterator in value) return recordExpectedError(field, context, 'type');
   const names = Object.keys(value);
   if (names.length > max) return recordError(context, `give at most ${max} names, not ${names.length}`);
   const entries = readEach(names, context, (name): [string, unknown] => {
@@ -149,7 +149,7 @@ function partOf(whole: unknown, step: string | number): unknown {
 /** Reads an object with named fields. `tag` is the key that selected this group in a union, and is skipped. */
 function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: string): unknown {
   const { options, errors: faults } = context;
-  if (!isRecord(context.value)) return recordExpectedError(field, context, 'type');
+  if (!hasNamedFields(context.value)) return recordExpectedError(field, context, 'type');
   const isCode = (options.from ?? 'code') === 'code';
   const value = isCode ? withInherited(context.value, shape) : context.value;
   const result: Record<string, unknown> = {};
@@ -171,6 +171,12 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
     else recordError(part, `${earlierKey} is the same field; give only one of them`, 'name');
   }
   return fillMissing(shape, result, context);
+}
+
+/** A date, a value of Temporal, a signal or a promise has no own keys, and would pass as an empty group. */
+function hasNamedFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (!isRecord(value)) return false;
+  return !/^\[object (?:Date|Temporal\.\w+|AbortSignal|Promise)\]$/.test(Object.prototype.toString.call(value));
 }
 
 function isNullAbsent({ form, traits }: Field, { allowsEmpty }: ReadOptions): boolean {

@@ -5,7 +5,7 @@
 import { formOf, type ResolvedShape, type Shape, findShortName } from '../config/field.ts';
 import { fields } from '../config/kinds.ts';
 import { read } from '../config/read.ts';
-import { bothCases, suggestName } from '../config/similar-names.ts';
+import { bothCases, findSimilarName, suggestName } from '../config/similar-names.ts';
 import { findDataError } from '../base/data.ts';
 import { ClusterError, errorText, withoutCode, readField } from '../base/errors.ts';
 import { bytesToText } from '../base/text.ts';
@@ -74,7 +74,12 @@ export function readBody<S extends Shape>(shape: S, request: Pick<ConsoleRequest
   }
   const unknown = Object.keys(value).find((key) => !names.some((name) => spellingsOf(shape, name).includes(key)));
   if (unknown === undefined) return readFields(shape, value, 'code');
-  throw new ClusterError('invalid-value', `the body has the field ${unknown}; possible are ${names.join(', ')}`);
+  const similar = findSimilarName(
+    unknown,
+    names.flatMap((name) => spellingsOf(shape, name)),
+  );
+  const advice = `possible are ${names.join(', ')}${similar === undefined ? '' : `; did you mean ${similar}?`}`;
+  throw new ClusterError('invalid-value', `the body has the field ${unknown}; ${advice}`);
 }
 
 /** Lists the accepted spellings of a field. For example, `timeoutMs` is also read as `timeout` and `timeout_ms`. */

@@ -1,4 +1,6 @@
 /** How `method-options.test.ts` calls each public method that takes options. A new method needs a row here. */
+// oxlint-disable typescript/no-unsafe-never -- the options are wrong on purpose, and each method has another type
+import { of } from 'rxjs';
 import * as browser from '../../src/clients/browser/index.ts';
 import { createClient } from '../../src/clients/http/index.ts';
 import { ScalebusModule } from '../../src/clients/nestjs/index.ts';
@@ -28,7 +30,8 @@ const product = scalebus.defineProduct('pump', { commands: { go: {} } });
 
 /** Methods that need no node. */
 export const plainCalls: Record<string, Call> = {
-  createNode: (o) => scalebus.createNode(o),
+  // Without a start, it creates no directory.
+  createNode: (o) => scalebus.createNode(plus(has(o, /^history/) ? { data: 'data', registry: true } : {}, o)),
   createCoreNode: (o) => createCoreNode(o),
   createLocalBus: (o) => scalebus.createLocalBus(o),
   call: (o) => scalebus.call(o),
@@ -42,14 +45,14 @@ export const plainCalls: Record<string, Call> = {
   defineJob: (o) => scalebus.defineJob('walk', o),
   defineObject: (o) => scalebus.defineObject('walk', plus({ state: {}, methods: {} }, o)),
   defineProduct: (o) => scalebus.defineProduct('walk', o),
-  cacheCalls: (o) => scalebus.cacheCalls(plus(has(o, /^ttl/) ? {} : { ttl: '1s' }, plus({ methods: ['walk.one'] }, o))),
+  cacheCalls: (o) => scalebus.cacheCalls(plus(has(o, /^ttl/) ? {} : { ttl: '1s' }, plus({ methods: ['walk/one'] }, o))),
   fallbackCalls: (o) => scalebus.fallbackCalls(plus({ answer: ignore }, o)),
   limitCalls: (o) => scalebus.limitCalls(plus({ perSecond: 1 }, o)),
   registerClass: (o) => scalebus.registerClass('walk', WeakRef, o),
   loadDeviceProtocol: (o) => scalebus.loadDeviceProtocol('json', o),
   JsonLogger: (o) => new scalebus.JsonLogger(o),
   ProcessMetrics: (o) => new scalebus.ProcessMetrics(o),
-  RetryLaterError: (o) => void new scalebus.RetryLaterError('later', o),
+  RetryLaterError: (o) => new scalebus.RetryLaterError('later', o),
   'ScalebusModule.forRootAsync': (o) => ScalebusModule.forRootAsync(plus({ useFactory: () => ({}) }, o)),
   'SimFaults.setEdge': (o) => new SimCluster(1, []).network.faults.setEdge('a', 'b', o),
   'SimFaults.setEverywhere': (o) => new SimCluster(1, []).network.faults.setEverywhere(o),
@@ -101,21 +104,26 @@ function createCoreCalls(node: scalebus.ClusterNode): Record<string, Call> {
     'BusSubscription.ready': (o) => bus.subscribe('/ready', ignore).ready(o),
     'BusObservable.ready': (o) => bus.observe('/ready').ready(o),
     'EventBus.observe': (o) => bus.observe('/walk', o),
-    'EventBus.publishFrom': (o) => bus.publishFrom('/walk', [1], o),
+    'EventBus.publishFrom': (o) => bus.publishFrom('/walk', of(1), o),
     'EventBus.publishMany': (o) => bus.publishMany('/walk', [1], o),
-    'EventBus.request': (o) => bus.request('/question', 1, o),
-    'EventBus.requestMany': (o) => bus.requestMany('/question', 1, o),
+    'BusApi.request': (o) => bus.request('/question', 1, o),
+    'BusApi.requestMany': (o) => bus.requestMany('/question', 1, o),
     'EventBus.respond': (o) => bus.respond('/other', ignore, o),
     'EventBus.tap': (o) => bus.tap('/walk', o),
     'EventDefinition.observe': (o) => event.observe(bus, o),
     'EventDefinition.publishConfirmed': (o) => event.publishConfirmed(bus, { id: 'a' }, 1, o),
-    ScalebusClient: (o) => void new ScalebusClient(plus({ node }, o)),
-    ScalebusServer: (o) => void new ScalebusServer(plus({ node }, o)),
+    ScalebusClient: (o) => new ScalebusClient(plus({ node }, o)),
+    ScalebusServer: (o) => new ScalebusServer(plus({ node }, o)),
     createConsole: (o) => scalebus.createConsole(node, o),
   };
 }
 
-async function createStateCalls({ registry, resources, shared, streams }: scalebus.ClusterNode): Promise<Record<string, Call>> {
+async function createStateCalls({
+  registry,
+  resources,
+  shared,
+  streams,
+}: scalebus.ClusterNode): Promise<Record<string, Call>> {
   const stream = await streams.define('walk', {});
   await Promise.all([registry.lock('held'), registry.elect('held', 'a'), shared.join()]);
   return {
@@ -195,7 +203,8 @@ function createFeatureCalls(node: scalebus.ClusterNode): Record<string, Call> {
     'History.entries': (o) => history.entries(toRange(o)),
     'History.compact': (o) => history.compact(o),
     'History.move': (o) => history.move(plus({ ...range, target: 'pump/b' }, o)),
-    'History.removeRange': (o) => history.removeRange(plus(has(o, /^time/) ? range : { ...range, from: 0, to: 4e12 }, o)),
+    'History.removeRange': (o) =>
+      history.removeRange(plus(has(o, /^time/) ? range : { ...range, from: 0, to: 4e12 }, o)),
     'Rollouts.devices': (o) => rollouts.devices('walk', o),
     'Rollouts.retry': (o) => rollouts.retry('walk', o),
     'Rollouts.watch': (o) => rollouts.watch('walk', o),
@@ -256,7 +265,7 @@ async function createDeviceCalls(node: scalebus.ClusterNode): Promise<Record<str
 function toListener(options: object): Options {
   const port = 7000 + Number(fresh().slice(1));
   const modbus = { connect: `modbus://a:${port}`, units: { 1: 'pump/a' }, registers: { speed: { holding: 0 } } };
-  if (has(options, /^(?:every|answer|gap)/)) return plus({ ...modbus, insecure: true }, options);
+  if (has(options, /^(?:every|answer|gap)/)) return plus(modbus, options);
   const scheme = has(options, /^(?:poll|onlineFor)/) ? 'http' : 'tcp';
   return plus({ listen: `${scheme}://a:${port}`, insecure: true }, options);
 }

@@ -3,7 +3,7 @@
  * new method fails here until `method-calls.ts` has its row.
  */
 import assert from 'node:assert/strict';
-import { isObservable } from 'rxjs';
+import { firstValueFrom, isObservable } from 'rxjs';
 import { type ApiMethod, listApiMethods } from '../../scripts/api-methods.ts';
 import { errorText, readField } from '../../src/base/errors.ts';
 import { SimCluster } from '../../src/testing/index.ts';
@@ -11,7 +11,7 @@ import { type Call, createClientCalls, createNodeCalls, plainCalls, refusedCalls
 
 /** Methods whose objects are data and not options, which a program implements, or which drive the simulator itself. */
 const otherMethods =
-  /^(?:ClusterError|check[A-Z]\w+|Devices\.authenticate|MemoryRegistry\.\w+|(?:BusForwarding|Connections|Datagrams|DeviceLogin|DeviceProtocol|DeviceSignal|HostState|RecordCursor|RecordWriter|RegistryBackend|RegistryProvider|RuleNode|RuleStep|SimHost|SimNetwork|Simulator|TlsSteps)(?:\.\w+)?)$/;
+  /^(?:ClusterError|mayHaveRun|check[A-Z]\w+|Devices\.authenticate|MemoryRegistry\.\w+|(?:BusForwarding|Connections|Datagrams|DeviceLogin|DeviceProtocol|DeviceSignal|HostState|RecordCursor|RecordWriter|RegistryBackend|RegistryProvider|RuleNode|RuleStep|SimHost|SimNetwork|Simulator|TlsSteps)(?:\.\w+)?)$/;
 /** Methods that only hand their options to another one, which has a row. Their types are still checked. */
 const forwardingMethods =
   /^(?:Subscribe|Respond|Serve|ScalebusModule\.for(?:Root|Client)|EventDefinition\.(?:consumer|read|subscribe)|DeviceListener\.update|BusApi\.staysLocal|SimCluster(?:\.node)?)$/;
@@ -76,15 +76,24 @@ describe('the public methods', () => {
   it('each have a row, if they take options or return a handle', () => {
     const needed = methods.filter(({ options, returnsHandle }) => options.length > 0 || returnsHandle);
     const names = needed.map(({ name }) => name).filter((name) => !forwardingMethods.test(name));
-    assert.deepEqual(Object.keys(calls).toSorted(), names);
+    const [rows, listed] = [new Set(Object.keys(calls)), new Set(names)];
+    assert.deepEqual(
+      { missing: [...listed.difference(rows)], gone: [...rows.difference(listed)] },
+      { missing: [], gone: [] },
+    );
   });
 
   it('refuse an unknown option, and suggest the right one', () =>
     checkEach(async function* ({ name, options }) {
-      const option = options.findLast((one) => one.name.length > 3 && !/Ms|Max$/.test(one.name))?.name ?? options[0]?.name;
-      if (option === undefined || !(name in calls)) return;
-      const { kind, text } = await attempt(name, { [`${option}x`]: 1 });
-      if (kind !== 'refused' || !text.includes(`did you mean ${option}?`)) yield `${option}x: ${kind} ${text}`;
+      if (options.length === 0 || !(name in calls)) return;
+      // A row may not reach all options, such as those of another transport, so one suggestion is enough.
+      let problem = '';
+      for (const option of options.toReversed()) {
+        const { kind, text } = await attempt(name, { [`${option.name}x`]: 1 });
+        if (kind === 'refused' && text.includes(`did you mean ${option.name}?`)) return;
+        problem = `${option.name}x: ${kind} ${text}`;
+      }
+      yield problem;
     }));
 
   it('have types in which each number of milliseconds is also a duration or a time', () =>
@@ -113,7 +122,9 @@ describe('the public methods', () => {
           (await findRefusal(name, option, seconds === 0 ? '30s' : Temporal.Duration.from({ seconds }))) ??
           (inMs && (await findRefusal(name, inMs, seconds * 1000)));
         if (refusal !== undefined) yield `${option}: ${refusal}`;
-        if ((await findRefusal(name, option, Temporal.Duration.from('P1M'))) === undefined) yield `${option} takes a month`;
+        if ((await findRefusal(name, option, Temporal.Duration.from('P1M'))) === undefined) {
+          yield `${option} takes a month`;
+        }
       }
     }));
 
@@ -167,18 +178,16 @@ interface Outcome {
 
 function toOutcome(error: unknown): Outcome {
   const text = errorText(error);
-  const isRefusal = readField(error, 'code') === undefined || /invalid-(?:options|value)/.test(`${String(readField(error, 'code'))} ${text}`);
+  const isRefusal =
+    readField(error, 'code') === undefined ||
+    /invalid-(?:options|value)/.test(`${String(readField(error, 'code'))} ${text}`);
   return { kind: isRefusal ? 'refused' : 'failed', text };
 }
 
 /** Starts a lazy result, since it may only then read its options. Resolves with whether the result was disposable. */
 async function consume(call: () => unknown): Promise<boolean> {
   const result: unknown = await call();
-  if (isObservable(result)) {
-    const errors: unknown[] = [];
-    result.subscribe({ error: (error: unknown) => errors.push(error) }).unsubscribe();
-    if (errors.length > 0) throw errors[0];
-  }
+  if (isObservable(result) && !(Symbol.dispose in result)) await firstValueFrom(result, { defaultValue: undefined });
   if (Symbol.asyncIterator in Object(result)) {
     const items = (result as AsyncIterable<unknown>)[Symbol.asyncIterator]();
     await items.next();

@@ -9,6 +9,7 @@ import {
   count,
   duration,
   either,
+  fields,
   list,
   map,
   size,
@@ -97,6 +98,11 @@ describe('the options of a method', () => {
     }
     const named = methodOptions({ name: text({ required: true }) });
     for (const options of [undefined, {}]) assert.throws(() => named.read('work', options), /name: it is missing/);
+  });
+
+  it('do not take a refused duration for an empty group', () => {
+    const kept = methodOptions({ keep: either([duration(), fields({ days: count() })]) });
+    assert.throws(() => kept.read('work', { keep: Temporal.Duration.from('P1M') }), /option keep: give a time/);
   });
 
   it('are read as the general reader reads them', () => {

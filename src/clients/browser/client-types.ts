@@ -102,7 +102,12 @@ export interface BrowserClient extends Disposable {
   ): Promise<BusEvent>;
   call(service: string, method: string, input?: unknown, options?: BrowserCallOptions): Promise<unknown>;
   /** The service sends no faster than the items are read. Leaving the loop cancels it. */
-  stream(service: string, method: string, input?: unknown, options?: BrowserCallOptions): AsyncIterable<unknown>;
+  stream(
+    service: string,
+    method: string,
+    input?: unknown,
+    options?: Omit<BrowserCallOptions, 'idempotencyKey'>,
+  ): AsyncIterable<unknown>;
   /** `call` and `stream` with the types of a contract. */
   service<Methods extends ContractMethods>(contract: ServiceContract<Methods>): BrowserService<Methods>;
   /** The queries of `node.history`, with permission to view devices. Long integers arrive as strings. */

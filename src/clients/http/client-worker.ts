@@ -260,11 +260,9 @@ export class ClientWorker {
     for (let failures = 0, untilMs = leaseEndMs; clock.now() < untilMs; await this.#pause(failures++)) {
       if (this.#isStopping) untilMs = Math.min(untilMs, clock.now() + stopRetryMaxMs);
       try {
-        const { tasks } = await this.#requests.request<{ tasks: [SettledTask] }>(
-          'work/settle',
-          body,
-          { timeoutMs: Math.min(this.#requests.timeoutMs, this.#leaseMs / 3) },
-        );
+        const { tasks } = await this.#requests.request<{ tasks: [SettledTask] }>('work/settle', body, {
+          timeoutMs: Math.min(this.#requests.timeoutMs, this.#leaseMs / 3),
+        });
         const [{ status, error }] = tasks;
         if (error !== undefined) this.#report(new ClusterError('remote', error));
         if (status !== 'retry') return status === 'ok' ? 'held' : 'lost';

@@ -40,7 +40,7 @@ export interface LocalBusOptions extends Given<typeof localBusFields> {}
  * Creates an event bus for this process alone, without a node. It opens no port and needs no start, and it behaves like
  * the bus of a node. `stop` ends every subscription. Throws `invalid-options`.
  */
-export function createLocalBus(input: LocalBusOptions = {}): EventBus & { stop(): void } {
+export function createLocalBus(input: LocalBusOptions = {}): EventBus & Disposable & { stop(): void } {
   const options = read(localBusFields, input, { ownerName: 'createLocalBus' });
   const { name, random = createNodeRandom() } = options;
   // Keep the process alive while a request waits for its response or deadline.
@@ -51,5 +51,6 @@ export function createLocalBus(input: LocalBusOptions = {}): EventBus & { stop()
   // The epoch tells restarts of a node apart. This bus ends with its process, so it is constant.
   const bus = new BusCore({ clock, random, logger, self: { name, epoch: 1 } }, options);
   logBusErrors(bus, logger, noMetrics);
-  return Object.assign(bus, { stop: (): void => bus.end() });
+  const stop = (): void => bus.end();
+  return Object.assign(bus, { stop, [Symbol.dispose]: stop });
 }

@@ -104,7 +104,7 @@ export interface EventDefinition<Names extends string, In, Out> extends EventDes
   observe(
     bus: { observe(pattern: string, options?: SubscribeOptions): BusObservable },
     options?: SubscribeOptions & Where<Names>,
-  ): Observable<DefinedEvent<Names, Out>> & Pick<BusObservable, 'ready' | 'stop'>;
+  ): Observable<DefinedEvent<Names, Out>> & Pick<BusObservable, 'ready' | 'stop'> & Disposable;
   /** Stores the event in a stream. */
   append<Options, Result>(
     stream: { append(value: unknown, options?: Options): Promise<Result> },

@@ -10,12 +10,12 @@ import type { BusEvent, BusSubscription, EventHandler, OnlyValues, ReadyOptions,
  * The events of some patterns as a cold Observable: each observer has its own subscription on the bus. An Observable
  * cannot slow its source, so `block` is refused. RxJS reports what an observer throws.
  */
-export interface BusObservable extends Observable<BusEvent> {
+export interface BusObservable extends Observable<BusEvent>, Disposable {
   /** Resolves when all current subscriptions are known; see `BusSubscription.ready`. */
   ready(options?: ReadyOptions): Promise<void>;
   /** Replaces the patterns and the set of `only` for current and future observers; see `BusSubscription.update`. */
   update(patterns: string | readonly string[], only?: OnlyValues): void;
-  /** Completes all observers. */
+  /** Completes all observers, as the end of a `using` block does. */
   stop(): void;
 }
 
@@ -59,6 +59,9 @@ export function createObservable(
       subscription.stop();
     };
   });
+  const stop = (): void => {
+    for (const { complete } of activeObservers) complete();
+  };
   // With request contexts, `guard` keeps RxJS operators from processing one event in the context of another.
   return Object.assign(contexts?.observed.guard(observable) ?? observable, {
     async ready(given?: ReadyOptions): Promise<void> {
@@ -73,8 +76,7 @@ export function createObservable(
       const { only: _before, ...rest } = currentOptions;
       currentOptions = only === undefined ? rest : { ...rest, only };
     },
-    stop(): void {
-      for (const { complete } of activeObservers) complete();
-    },
+    stop,
+    [Symbol.dispose]: stop,
   });
 }

@@ -115,7 +115,11 @@ export class NodeResources implements Resources, ClusterConfig {
       throw optionError('the name of a kind', 'give a new name of small letters, digits and "-"', name);
     }
     for (const method of ['check', 'start']) checkFunction(`${method} of the kind ${name}`, readField(kind, method));
-    readArgument(`stage of the kind ${name}`, choice(['settings', 'storage', 'work', 'listener']), kind.stage ?? 'work');
+    readArgument(
+      `stage of the kind ${name}`,
+      choice(['settings', 'storage', 'work', 'listener']),
+      kind.stage ?? 'work',
+    );
     this.#takenKindNames.add(name);
     let remove: Unlisten | undefined = this.#whenRunning(({ commands }) => commands.define(name, kind));
     return () => {

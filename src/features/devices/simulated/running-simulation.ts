@@ -7,7 +7,12 @@ import type { Given } from '../../../config/field.ts';
 import { unlessAborted } from '../../../base/abort-listener.ts';
 import { findSystemCode } from '../../../io/transport/transport-errors.ts';
 import { DeviceDriver, type DriverContext, type SimulationDeps } from './device-driver.ts';
-import { type DeviceSimulation, onlineOptions, type SimulatedDevice, type SimulationStats } from './device-simulation.ts';
+import {
+  type DeviceSimulation,
+  onlineOptions,
+  type SimulatedDevice,
+  type SimulationStats,
+} from './device-simulation.ts';
 import { DialQueue } from './dial-queue.ts';
 import type { SimulatedEvent } from './machine/device-plan.ts';
 import type { SimulationSettings } from './options.ts';
