@@ -254,6 +254,7 @@ export type {
   DeviceReport,
   ProductContract,
 } from './features/devices/api/product-contract.ts';
+export type { ProductSession } from './features/devices/api/product-session.ts';
 export type { ProductModel } from './features/devices/api/product.ts';
 export type { RotatedSecret } from './features/devices/api/rotations.ts';
 export type { GatewayStats } from './features/devices/session/gateway-counters.ts';

@@ -9,7 +9,7 @@
 import type { ReportOrder } from './api/machine/report-order.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.ts';
-import type { DeviceSessions } from './api/device-session.ts';
+import type { ProductSessions } from './api/product-session.ts';
 import type { SecretRotations } from './api/rotations.ts';
 import type {
   DeviceCommandOptions,
@@ -24,7 +24,8 @@ import type {
   CommandsOf,
   GivenValues,
   OutputOf,
-  ProductContract,
+  MembersOf,
+  ProductDescription,
   ProductMembers,
   PropertyValues,
   ValueArguments,
@@ -46,9 +47,9 @@ export type {
  * The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives
  * `invalid-value`.
  */
-export interface Devices extends SecretRotations, DeviceSessions {
+export interface Devices extends SecretRotations, ProductSessions {
   /** The devices of one product, with the types of its contract. */
-  of<Members extends ProductMembers>(product: ProductContract<Members>): ProductDevices<Members>;
+  of<Contract extends ProductDescription>(product: Contract): ProductDevices<Contract>;
   /** State and directory entry. A device that nobody has seen is `unknown`. */
   get(device: DeviceName): Promise<DeviceInfo>;
   /** One page of devices, sorted by name across all pages. */
@@ -135,7 +136,10 @@ export type DirectoryMethods = Omit<Devices, 'of' | 'connect' | 'respond'>;
  * The methods of `Devices` whose values a contract types. They take the id of a device without its product. Stored
  * values that do not fit the contract are omitted.
  */
-export interface ProductDevices<Members extends ProductMembers> {
+export interface ProductDevices<
+  Contract extends ProductDescription,
+  Members extends ProductMembers = MembersOf<Contract>,
+> {
   /** Sends a command, and waits for the reply. Also rejects with `invalid-value` if that does not fit the contract. */
   command<Name extends keyof CommandsOf<Members> & string>(
     id: string,

@@ -22,6 +22,7 @@ import { deviceServices } from './api/device-services.ts';
 import { toName } from './directory/device-name.ts';
 import { reencryptIdleRecords, storeRecordsOfOthers } from './directory/idle-records.ts';
 import { createProductDevices } from './products/product-devices.ts';
+import { withContracts } from './products/product-sessions.ts';
 import { removeDevice } from './remove-device.ts';
 import { respondToDevices } from './session/respond-to-devices.ts';
 
@@ -67,8 +68,10 @@ function createApi(host: FeatureHost): Devices {
       return entry?.secrets === undefined ? put() : whileCounted(secretPutsOf(host), toName(device), put);
     },
     remove: (device, options) => removeDevice(host, device, options),
-    connect: async (product, id, options) => (await loadConnect())(product, id, options),
-    respond: (product, handlers, options) => respondToDevices(host.bus, product, handlers, options),
+    ...withContracts(host, {
+      connect: async (product, id, options) => (await loadConnect())(product, id, options),
+      respond: (product, handlers, options) => respondToDevices(host.bus, product, handlers, options),
+    }),
     authenticate: async (attempt) => (await load()).authenticate(attempt),
     watch: (options) => iterateLazily(async () => (await load()).watch(options)),
     export: (filter) => iterateLazily(async () => (await load()).export(filter)),

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-handlers.ts';
-import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.ts';
+import type { ProductModel, RequestModel, ValueModel } from '../../../src/features/devices/api/product.ts';
 import { refToName } from '../../../src/features/devices/directory/device-name.ts';
 import { address } from '../../data/addresses.ts';
 import { post, useApi } from '../../data/api.ts';
@@ -83,8 +83,26 @@ export function Product({
       </Card>
       <Properties product={product} target={target} mayChange={mayChange} />
       <CommandsAndEvents product={product} />
+      {product.requests !== undefined && <Requests of={product.requests} />}
       {product.settings !== undefined && <Settings of={product.settings} />}
     </>
+  );
+}
+
+function Requests({ of }: { of: Readonly<Record<string, RequestModel>> }): VNode {
+  return (
+    <Card title="Requests" note="What its devices can request from your programs.">
+      <Table
+        name="Requests"
+        rows={Object.entries(of)}
+        empty="The model lists no requests."
+        columns={[
+          ['Request', ([requestName, model]) => <Titled name={requestName} model={model} />],
+          ['Input', ([, { input }]) => describeValueModel(input), 'wide'],
+          ['Response', ([, { output }]) => describeValueModel(output)],
+        ]}
+      />
+    </Card>
   );
 }
 

@@ -5,24 +5,9 @@ import { boolean, callback, code, duration, fields, map, text, time } from '../.
 import { methodOptions, signal } from '../../../config/method-options.ts';
 import type { DeviceLogin } from './device.ts';
 
-/** The methods of `node.devices` for programs that talk to devices themselves. */
+/** The untyped forms of the methods in `ProductSessions`. */
 export interface DeviceSessions {
-  /**
-   * Opens the session of a device whose connection this program has accepted. The device is then online, and any other
-   * connection of it in the cluster is closed. Rejects with `unauthorized` if the directory refuses the device, with
-   * `unavailable` or `overloaded` if it should try again later, and with `stopped`.
-   *
-   * @example
-   * await using session = await node.devices.connect('charger', id, {
-   *   commands: { limit: (input) => socket.call('SetChargingProfile', input) },
-   * });
-   * await session.report({ energyWh: 1200 });
-   */
   connect(product: string, id: string, options?: DeviceSessionOptions): Promise<DeviceSession>;
-  /**
-   * Answers the requests of a product's devices, whichever node and transport they use. Each request reaches one of the
-   * nodes that have a handler for it.
-   */
   respond(product: string, handlers: DeviceHandlers, options?: DeviceRespondOptions): DeviceResponder;
 }
 

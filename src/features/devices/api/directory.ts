@@ -8,6 +8,7 @@ import type { HostNode } from '../../../host/host-node.ts';
 import { hostOf } from '../../../host/host-of.ts';
 import { checkUsable } from '../../../host/running-node.ts';
 import type { Devices, ReadDeviceHistory } from '../api.ts';
+import type { DeviceSessions } from './device-session.ts';
 import type { DesiredStateCode, NodeDevices } from '../directory/node-devices.ts';
 import { Revocations } from '../../../cluster/access/revocations.ts';
 
@@ -27,7 +28,7 @@ export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory
 export const desiredStateExtension: ExtensionPoint<DesiredStateCode> = { name: 'wanted state' };
 
 /** Extension point with `devices.connect`, so that only a node that calls it loads the session layer. */
-export const connectExtension: ExtensionPoint<Devices['connect']> = { name: 'device sessions' };
+export const connectExtension: ExtensionPoint<DeviceSessions['connect']> = { name: 'device sessions' };
 
 /** The API that programs get as `node.devices`. */
 export function devicesOf(node: HostNode): Devices {

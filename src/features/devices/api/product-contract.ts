@@ -16,6 +16,8 @@ export interface ProductDescription {
   readonly text: string;
   /** The schemas, for the node that uses the contract. */
   readonly schemas: ProductSchemas;
+  /** For the compiler only; there is no such field at run time. */
+  readonly types?: ProductMembers;
 }
 
 /** The members of a product by name, as they were given to `defineProduct`. */
@@ -26,6 +28,9 @@ export interface ProductMembers {
   readonly requests: object;
   readonly settings: object;
 }
+
+/** The members of a contract. */
+export type MembersOf<Contract extends ProductDescription> = NonNullable<Contract['types']>;
 
 /** A product as gateways and their users know it. `defineProduct` makes it. */
 export interface ProductContract<Members extends ProductMembers> extends ProductDescription {

@@ -1,6 +1,6 @@
 /** Applies the schemas of a product's contract to values. Gateways and typed readers share these functions. */
 import { isPlainObject } from '../../../base/data.ts';
-import { errorText } from '../../../base/errors.ts';
+import { ClusterError, errorText } from '../../../base/errors.ts';
 import { pathToText, type StandardSchema, validateSync } from '../../../cluster/bus/schema.ts';
 
 /** The output of a schema, or the reason why it refuses a value. */
@@ -25,6 +25,14 @@ export function parseValue(name: string, value: unknown, schema: StandardSchema,
   } catch (error) {
     return { why: `${name}: its schema has thrown: ${errorText(error)}` };
   }
+}
+
+/** Returns the output of a schema for a value that has arrived, or without a schema the value. Throws `invalid-value`. */
+export function parseOrThrow(name: string, given: unknown, schema: StandardSchema | undefined): unknown {
+  if (schema === undefined) return given;
+  const { value, why } = parseValue(name, given, schema, true);
+  if (why === undefined) return value;
+  throw new ClusterError('invalid-value', why);
 }
 
 /**

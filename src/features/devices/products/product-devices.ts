@@ -1,23 +1,22 @@
 /** The typed layer of `node.devices`. It loads a contract, applies its schemas, and calls the untyped methods. */
-import { ClusterError } from '../../../base/errors.ts';
 import { withoutUndefined } from '../../../base/option-checks.ts';
 import type { StandardSchema } from '../../../cluster/bus/schema.ts';
 import type { HostNode } from '../../../host/host-node.ts';
 import type { DeviceCommandOptions, DeviceCommandOutcome, DeviceEntry, DeviceFilter, ProductDevices } from '../api.ts';
 import type { WantOptions } from '../api/desired-state.ts';
 import { devicesOf } from '../api/directory.ts';
-import type { ProductContract, ProductDescription, ProductMembers } from '../api/product-contract.ts';
+import type { ProductDescription } from '../api/product-contract.ts';
 import { refToName } from '../directory/device-name.ts';
-import { parseValue, parseValues } from '../models/parse-value.ts';
+import { parseOrThrow, parseValue, parseValues } from '../models/parse-value.ts';
 import { checkContract, loadContract } from './load-products.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
 /** Implements `devices.of`. */
-export function createProductDevices<Members extends ProductMembers>(
+export function createProductDevices<Contract extends ProductDescription>(
   node: HostNode,
-  contract: ProductContract<Members>,
-): ProductDevices<Members>;
+  contract: Contract,
+): ProductDevices<Contract>;
 export function createProductDevices(node: HostNode, contract: ProductDescription): object {
   checkContract(contract);
   const { name: product, schemas } = contract;
@@ -32,7 +31,7 @@ export function createProductDevices(node: HostNode, contract: ProductDescriptio
       if (result.status !== 'replied') return result;
       return {
         ...result,
-        output: toOutput(`the result of ${name}`, result.output, schemas.commands.get(name)?.output),
+        output: parseOrThrow(`the result of ${name}`, result.output, schemas.commands.get(name)?.output),
       };
     },
     async *commandAll(filter: DeviceFilter, name: string, input?: unknown, options?: DeviceCommandOptions) {
@@ -68,12 +67,4 @@ function toTypedOutcome(outcome: DeviceCommandOutcome, schema: StandardSchema | 
   const { value, why } = parseValue('output', outcome.output, schema, true);
   if (why === undefined) return { status: 'replied', output: value };
   return { status: 'failed', reason: 'unknown-answer', message: why, output: outcome.output };
-}
-
-/** Returns the output of a schema for a value that has arrived. Throws `invalid-value`. */
-function toOutput(name: string, given: unknown, schema: StandardSchema | undefined): unknown {
-  if (schema === undefined) return given;
-  const { value, why } = parseValue(name, given, schema, true);
-  if (why === undefined) return value;
-  throw new ClusterError('invalid-value', why);
 }

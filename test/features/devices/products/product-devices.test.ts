@@ -25,6 +25,8 @@ const charger = defineProduct('charger', {
   settings: { phases: even },
 });
 
+const meter = defineProduct('meter', { ifInvalid: 'refuse', properties: { watts: even } });
+
 export async function mistakes(node: ClusterNode): Promise<unknown[]> {
   const chargers = node.devices.of(charger);
   // @ts-expect-error -- there is no such command
@@ -70,6 +72,76 @@ export async function mistakes(node: ClusterNode): Promise<unknown[]> {
     charger.events.fault.subscribe(node.bus, ({ value }) => value.data.text),
   ];
 }
+
+export async function mistakesOfGateways(node: ClusterNode): Promise<unknown> {
+  // @ts-expect-error -- there is no such command
+  await node.devices.connect(charger, 'c1', { commands: { limt: () => undefined } });
+  // @ts-expect-error -- the input has no such field
+  await node.devices.connect(charger, 'c1', { commands: { limit: ({ amps }) => ({ amperes: amps }) } });
+  // @ts-expect-error -- the result has another type
+  await node.devices.connect(charger, 'c1', { commands: { limit: () => true } });
+  // @ts-expect-error -- there is no such request
+  node.devices.respond(charger, { authorise: () => ({ until: '1' }) });
+  // @ts-expect-error -- a handler returns the input of the schema
+  node.devices.respond(charger, { authorize: () => ({ until: 1 }) });
+  const session = await node.devices.connect(charger, 'c1');
+  // @ts-expect-error -- there is no such property
+  await session.report({ temprature: 1 });
+  // @ts-expect-error -- the property has another type
+  await session.report({ temperature: 'hot' });
+  // @ts-expect-error -- there is no such event
+  await session.event('falt', { code: 'E1' });
+  // @ts-expect-error -- the data is needed
+  await session.event('fault');
+  // @ts-expect-error -- the input has another type
+  await session.request('authorize', 7);
+  // @ts-expect-error -- a child has the types of its own product
+  await (await session.connect(meter, 'm1')).report({ temperature: 1 });
+  // @ts-expect-error -- the property is read-only, and so has no desired value
+  return (await session.request('wanted')).values.temperature;
+}
+
+describe('the session of a contract', () => {
+  it('gives each receiver the output of its schema', async () => {
+    const { cluster, devices } = await startFleet({ slots: 16 });
+    const gateway = cluster.node('n2');
+    const row = { until: '5', passwordHash: 'secret' };
+    await cluster.settle(
+      devices.respond(charger, { authorize: (card) => (card === 'a' ? row : ({} as never)) }).ready(),
+    );
+    const written: unknown[] = [];
+    const session = await cluster.settle(
+      gateway.devices.connect(charger, 'c1', {
+        commands: { limit: ({ amperes }) => ({ amperes }), write: (values) => written.push(values.amperes) },
+      }),
+    );
+    assert.equal((await cluster.settle(session.request('authorize', 'a'))).until satisfies number, 5);
+    await assert.rejects(cluster.settle(session.request('authorize', 'b')), /does not fit its schema: until/);
+    await assert.rejects(cluster.settle(session.request('authorize', 7 as never)), { code: 'invalid-value' });
+    const untyped = await cluster.settle(gateway.devices.connect('charger', 'c2'));
+    assert.deepEqual(await cluster.settle(untyped.request('authorize', 'a')), { until: '5' });
+
+    const chargers = devices.of(charger);
+    await cluster.settle(session.report({ temperature: 20, amperes: 6 }));
+    await cluster.settle(session.report({ temperature: 21, amperes: undefined }));
+    assert.deepEqual((await cluster.settle(chargers.read('c1'))).properties, { temperature: 21, amperes: 6 });
+    assert.deepEqual((await cluster.settle(chargers.command('c1', 'limit', { amperes: 8 }))).output, { amperes: '8' });
+    await cluster.settle(chargers.want('c1', { amperes: 16 }));
+    await cluster.pass(5000);
+    assert.deepEqual([written[0], (await cluster.settle(session.request('wanted'))).values], [16, { amperes: 16 }]);
+  });
+
+  it('loads the contract of a child, ends with its parent, and refuses a handler that the contract lacks', async () => {
+    const { cluster, devices } = await startFleet({ slots: 16 });
+    const session = await cluster.settle(devices.connect(charger, 'c1'));
+    const child = await cluster.settle(session.connect(meter, 'm1'));
+    await assert.rejects(cluster.settle(child.report({ watts: 7 })), /watts: give an even number/);
+    await cluster.settle(session.close('lost'));
+    assert.equal((await child.closed).reason, 'lost');
+    const commands: object = { limt: () => undefined };
+    await assert.rejects(devices.connect(charger, 'c1', { commands }), /has no command .*limt.*limit/);
+  });
+});
 
 describe('the devices of a contract', () => {
   it('take typed commands from the only node that has the contract', async () => {
