@@ -52,6 +52,8 @@ async function faultsOf(texts: readonly Omit<Block, 'info'>[]): Promise<string[]
       extends: '../../tsconfig.json',
       compilerOptions: {
         rootDir: '../..',
+        // The README shows a file of this example, which imports its neighbour.
+        rootDirs: ['.', '../../examples/charging'],
         isolatedDeclarations: false,
         erasableSyntaxOnly: false,
         noUnusedLocals: false,
