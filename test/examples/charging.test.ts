@@ -149,6 +149,7 @@ describe('the charging example with a public OCPP client @slow', function exampl
 
   before(async () => {
     programs = new Programs();
+    operator = createNode({ name: 'operator', label, dataKey, logger: false });
     data = mkdtempSync(join(tmpdir(), 'scalebus-charging-'));
     backend = run('backend.ts', { DATA: data });
     await backend.until(/^the back end is ready$/m, 0, waitMs);
@@ -161,7 +162,6 @@ describe('the charging example with a public OCPP client @slow', function exampl
     const put = readNamedBlock('examples/charging/README.md', 'password').split(' ').slice(2);
     const command = programs.runFile('scalebus', ['src/cli/main.ts', ...put], { SCALEBUS_LABEL: label });
     assert.equal(await command.exit(waitMs), 0, command.errors);
-    operator = createNode({ name: 'operator', label, dataKey, logger: false });
     await operator.start();
   });
 

@@ -32,9 +32,10 @@ export async function loadProducts(
 
 const loadsOf = perNode('loads of product contracts', () => new WeakMap<ProductDescription, Promise<unknown>>());
 
-/** Throws `invalid-options` unless a value is a contract. */
-export function checkContract(value: unknown): void {
-  if (!isContract(value)) throw optionError('the product', 'give what defineProduct returns', value);
+/** Returns a value if it is a contract, and otherwise throws `invalid-options`. */
+export function checkContract(value: unknown): ProductDescription {
+  if (isContract(value)) return value;
+  throw optionError('the product', 'give what defineProduct returns', value);
 }
 
 /** Loads a contract into a node at its first use there. */

@@ -11,11 +11,13 @@ import {
   type DeviceHandlers,
   type DeviceReportOptions,
   type DeviceRequestOptions,
+  type DeviceResponder,
   type DeviceRespondOptions,
   type DeviceSession,
   type DeviceSessions,
   handlersField,
 } from '../api/device-session.ts';
+import { loadDevices } from '../api/directory.ts';
 import type { ProductDescription } from '../api/product-contract.ts';
 import type { ProductSessions } from '../api/product-session.ts';
 import type { ExchangeSchemas, ProductSchemas } from '../api/product.ts';
@@ -31,20 +33,26 @@ export function withContracts(node: HostNode, sessions: DeviceSessions): object 
   return {
     connect: (product: ProductOrName, id: string, options?: ChildSessionOptions) =>
       connect(node, sessions, product, [id, options]),
-    respond: (product: ProductOrName, handlers: DeviceHandlers, options?: DeviceRespondOptions) => {
-      if (typeof product === 'string') return sessions.respond(product, handlers, options);
-      checkContract(product);
-      const { requests } = product.schemas;
-      const wrapped = wrapHandlers('request', handlers, [...requests.keys()], (name, handler) =>
-        toRequestHandler(name, handler, requests.get(name) ?? {}),
-      );
-      // The handlers need only the schemas, so they do not wait for the model.
-      loadContract(node, product).catch((error: unknown) =>
-        node.parts.logger.error('a product was not loaded', { product: product.name, error }),
-      );
-      return sessions.respond(product.name, wrapped, options);
+    respond: (product: ProductOrName, handlers: DeviceHandlers, options?: DeviceRespondOptions): DeviceResponder => {
+      const isName = typeof product === 'string';
+      const responder = isName
+        ? sessions.respond(product, handlers, options)
+        : sessions.respond(checkContract(product).name, toRequestHandlers(product, handlers), options);
+      // Like each method of `node.devices`, it starts the directory, so that an operator can add devices before the first
+      // one connects. The handlers need neither that nor the model, and do not wait.
+      const loading = Promise.all([loadDevices(node), isName ? undefined : loadContract(node, product)]);
+      loading.catch((error: unknown) => {
+        if (node.state === 'running') node.parts.logger.error('the directory or a product did not start', { error });
+      });
+      return { ...responder, ready: () => loading.then(() => responder.ready()) };
     },
   };
+}
+
+function toRequestHandlers({ schemas: { requests } }: ProductDescription, handlers: DeviceHandlers): DeviceHandlers {
+  return wrapHandlers('request', handlers, [...requests.keys()], (name, handler) =>
+    toRequestHandler(name, handler, requests.get(name) ?? {}),
+  );
 }
 
 /** Opens the session of a device or, if `opener` is a session, of its child. */
