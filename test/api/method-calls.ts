@@ -228,13 +228,16 @@ async function createDeviceCalls(node: scalebus.ClusterNode): Promise<Record<str
   const broker = scalebus.createMqttBroker(node, { listen: 'a:1883', allowAnonymous: true, insecure: true });
   await Promise.all([broker.start(), devices.put('pump/a')]);
   const session = await devices.connect('pump', 'online');
+  const typedSession = await devices.connect(product, 'typed');
   return {
-    'DeviceSessions.connect': (o) => devices.connect('pump', fresh(), o),
-    'DeviceSessions.respond': (o) => devices.respond('pump', { [fresh()]: ignore }, o),
+    'ProductSessions.connect': (o) => devices.connect('pump', fresh(), o),
+    'ProductSessions.respond': (o) => devices.respond('pump', { [fresh()]: ignore }, o),
     'DeviceSession.connect': (o) => session.connect('pump', fresh(), o),
     'DeviceSession.report': (o) => session.report({ speed: 1 }, o),
     'DeviceSession.event': (o) => session.event('started', {}, o),
     'DeviceSession.request': (o) => session.request('ask', {}, o),
+    'ProductSession.connect': (o) => typedSession.connect(product, fresh(), o),
+    'ProductSession.report': (o) => typedSession.report({}, o),
     'Devices.list': (o) => devices.list(o),
     'Devices.count': (o) => devices.count(o),
     'Devices.watch': (o) => devices.watch(o),
