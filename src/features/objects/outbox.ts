@@ -35,16 +35,15 @@ export function createAppendItem(
     return Promise.resolve({ id, work: encode(type, { stream, value, options, meta: findMeta(type) }) });
   };
   const [first, second, third] = parts;
-  return isEventDefinition(first) ? first.append({ append }, Object(second), third) : append(first, second);
+  // A value may have a method `append` too, but only a typed event comes with two more arguments.
+  const isTyped = parts.length > 2 && isEventDefinition(first);
+  return isTyped ? first.append({ append }, Object(second), third) : append(first, second);
 }
 
 /** Creates the item for `object.startJob`. */
 export function createJobItem(type: TypeContext, job: string | JobContract, given: JobStart): Promise<OutboxItem> {
-  const { codec: wire, clock } = type;
-  // The method may change the input while a schema checks it.
-  const input = wire.readValue(wire.writeValue(given.input));
   const meta = findMeta(type);
-  return checkStart(job, { ...given, input }, clock.wallMs()).then((run) => ({
+  return checkStart(job, given, type.clock.wallMs()).then((run) => ({
     id: type.createId(),
     work: encode(type, { job: typeof job === 'string' ? job : job.name, run, meta }),
   }));
@@ -66,7 +65,6 @@ function findMeta({ contexts }: TypeContext): StringMap | undefined {
   return contexts?.current()?.meta;
 }
 
-/** No value that a stream can store has a function. */
 function isEventDefinition(value: unknown): value is EventDefinition<string, unknown, unknown> {
   return typeof readField(value, 'append') === 'function';
 }

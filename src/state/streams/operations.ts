@@ -308,7 +308,6 @@ function rejectFileStreams<Input>(input: Input): Input {
   return input;
 }
 
-/** Checks that the caller may publish on the topic, and drops the headers that only the system may set. */
 /** Appends with the request's idempotency key as the id, unless the record has its own. */
 async function appendOnce(
   input: AppendRequest,
@@ -327,6 +326,7 @@ async function appendOnce(
   return receipt;
 }
 
+/** Checks that the caller may publish on the topic, and drops the headers that only the system may set. */
 function checkAppend({ headers, ...input }: AppendRequest, caller: PermissionHolder): AppendRequest {
   if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
   return { ...rejectFileStreams(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };

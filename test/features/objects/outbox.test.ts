@@ -6,6 +6,7 @@ import {
   defineJob,
   defineObject,
   type NodeOptions,
+  plainData,
   type StreamEvent,
 } from '../../../src/index.ts';
 import { sleep } from '../../../src/base/time/waiting.ts';
@@ -17,6 +18,22 @@ import { upTo } from './object-nodes.ts';
 const names = ['a', 'b', 'c'];
 const paid = defineEvent('/till/{id}/paid', z.object({ cents: z.number() }));
 const bill = defineJob('bill', { input: z.object({ cents: z.number() }) });
+const refund = defineJob('refund', { input: plainData<{ price: Price }>() });
+
+class Price {
+  toJSON(): string {
+    return '1.50';
+  }
+}
+
+class Receipt {
+  readonly lines: string[] = [];
+
+  append(line: string): void {
+    this.lines.push(line);
+  }
+}
+
 type Till = CheckedObject<{ sales: number }>;
 
 const till = defineObject('till', {
@@ -55,6 +72,11 @@ const scripts: Record<string, (object: Till) => unknown> = {
     input.cents = 6;
     return id;
   },
+  instances(object) {
+    object.append('sales', new Receipt());
+    return object.startJob(refund, { input: { price: new Price() } });
+  },
+  reusedId: (object) => object.startJob('bill', { id: String((object.state.sales = 9)), reuseId: true } as never),
   badEvent: (object) => object.append('sales', paid, { id: 'x' }, { cents: String((object.state.sales = 9)) } as never),
   badRun: (object) => object.startJob(bill, { input: { cents: String((object.state.sales = 9)) } as never }),
   badValue: (object) => object.append('sales', Symbol(String((object.state.sales = 9)))),
@@ -108,10 +130,20 @@ describe('an object that hands work on', () => {
     assert.equal((await sim.settle(sim.node('c').jobs.wait(bill, id))).result, 5);
   });
 
+  it('takes the instances that the stream and the job take', async () => {
+    await defineSales();
+    await sim.settle(sim.node('b').jobs.define(refund, {}, ({ input }) => input.price));
+    const id = String(await run('instances'));
+    assert.deepEqual(await readValues(), [{ lines: [] }]);
+    assert.equal((await sim.settle(sim.node('c').jobs.wait(refund, id))).result, '1.50');
+  });
+
   it('fails the method for what the stream or the job would refuse', async () => {
     await defineSales();
     for (const name of ['badEvent', 'badRun', 'badValue']) await assert.rejects(run(name), { code: 'invalid-value' });
-    for (const name of ['badName', 'badOption']) await assert.rejects(run(name), { code: 'invalid-options' });
+    for (const name of ['badName', 'badOption', 'reusedId']) {
+      await assert.rejects(run(name), { code: 'invalid-options' });
+    }
     await assert.rejects(run('flood'), { code: 'overloaded' });
     assert.equal(await sim.settle(sim.node('a').objects.get(till, '1').sales()), 0);
     assert.deepEqual(await readValues(), []);

@@ -1,5 +1,6 @@
-import { withoutUndefined } from '../../../base/option-checks.ts';
+import { optionError, withoutUndefined } from '../../../base/option-checks.ts';
 import { type JobContract, toContract } from '../define-job.ts';
+import { readJobValue } from '../job-values.ts';
 import type { JobStart } from '../options.ts';
 import { readRunStart } from '../run-start.ts';
 
@@ -9,6 +10,7 @@ import { readRunStart } from '../run-start.ts';
  * that an input of more than 16 KiB needs.
  */
 export async function checkStart(job: string | JobContract, run: JobStart, nowWallMs: number): Promise<JobStart> {
-  const { id, input, dueAtMs: at, priority, reuseId } = await readRunStart(toContract(job), run, nowWallMs);
-  return { id, ...withoutUndefined({ input, at, priority }), ...(reuseId && { reuseId }) };
+  const { id, value, dueAtMs: at, priority, reuseId } = await readRunStart(toContract(job), run, nowWallMs);
+  if (reuseId) throw optionError('reuseId', 'leave it out, because the id must prevent a repeated start', reuseId);
+  return { id, ...withoutUndefined({ input: readJobValue(value.json, value.packed), at, priority }) };
 }
