@@ -149,18 +149,7 @@ export class Place {
     'confirmed event': (handle, name) =>
       withoutAnswer(handle, (take) => {
         this.server.bus.subscribe(`/${name}`, ({ value }) => take(value));
-        return async (input) => {
-          const errors: ClusterError[] = [];
-          const unlisten = this.caller.bus.onFault(({ error }) => errors.push(error));
-          try {
-            await this.caller.bus.publishConfirmed(`/${name}`, input);
-          } catch (error) {
-            // The rejection says only that the event was dropped.
-            throw errors[0] ?? error;
-          } finally {
-            unlisten();
-          }
-        };
+        return async (input) => this.caller.bus.publishConfirmed(`/${name}`, input);
       }),
     consumer: (handle, name) =>
       withoutAnswer(handle, async (take) => {
