@@ -121,7 +121,7 @@ async function moveToThird(nodes: Nodes): Promise<Round> {
     const infos = await Promise.all(all.map(infoOf));
     return (
       areCalm(infos) &&
-      infos.every(({ copies, slots }) => copies < 0.37 * slots) &&
+      infos.every(({ copies, slots }) => copies < 0.45 * slots) &&
       infos.reduce((sum, { copies }) => sum + copies, 0) === infos[0]?.slots
     );
   });

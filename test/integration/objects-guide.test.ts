@@ -38,7 +38,7 @@ describe('the guide to keyed objects', function () {
   it('continues an order with its state after its owner was killed', async () => {
     const a = await start('a', []);
     const b = await start('b', [a.address]);
-    const calm = /^(order on [ab]: 0 stored, 0 loaded; owns \d{4} of 4096 slots; copies \d{4}\n?){2}$/;
+    const calm = /^(order on [ab]: 0 stored, 0 loaded; owns 1\d\d of 256 slots; copies 1\d\d\n?){2}$/;
     await eventually(
       'both nodes have their slots',
       async () => calm.test(await type('npx scalebus objects ls', a.address)),

@@ -533,6 +533,6 @@ const warnings: Readonly<Record<string, string>> = {
     'some keys continue without their records, because no node that had them is here: they are merged if one returns',
   'dropped-changes':
     'separated nodes changed the same records, and the changes of one side were dropped: check these keys',
-  misfit: 'nodes differ in the slots of a role, so its keys cannot move: stop the nodes with the wrong definition',
+  misfit: 'nodes differ in the slots of a role, so its keys cannot move: give all nodes the same slots',
   'no-holder': 'some strict keys have stopped, because no node that has their records is here: start the missing nodes',
 };

@@ -154,7 +154,7 @@ export class RoleHealth {
     if (mismatched.length > 0) {
       raise(
         `Node ${mismatched.join(' and ')} defines other \`slots\` than this node, so keys cannot move between them.`,
-        'Stop the nodes with the wrong definition.',
+        'Give all nodes the same `slots`, and restart those that had another number.',
       );
     } else if (firstUnreadablePath !== undefined) {
       raise(

@@ -53,6 +53,15 @@ describe('a type without the option slots', () => {
     assert.equal(await slotsOn('w'), 16);
   });
 
+  it('takes that number without data nodes too, if it is defined right after the start', async () => {
+    sim.isOneMachine = true;
+    await start(['a', 'b']);
+    await define('a', counter);
+    await sim.pass(5000);
+    await sim.settle(sim.start('w').then((node) => node.objects.define(withoutSlots)));
+    assert.equal(await slotsOn('w'), 16);
+  });
+
   it('takes the number in its own data directory', async () => {
     await storeAndStop();
     await start(['a'], voters);
