@@ -101,7 +101,8 @@ function toRequest(
     return `a call may have ${headersMax} headers with ${headersBytesMax} bytes in total`;
   }
   // A namespace may have slashes, as in `v1/shop/echo`, and never names an instance. Its service is `v1.shop`.
-  const route = findRoute(qualifier.split('/').filter(Boolean).join('.'));
+  const words = qualifier.split('/').filter(Boolean);
+  const route = findRoute(`${words.slice(0, -1).join('.')}/${words.at(-1) ?? ''}`);
   if (route === undefined) return `the qualifier must be service/method, not ${qualifier}`;
   const headers = entries.filter(([name]) => !protocolHeaders.has(name));
   const invalid = headers.find(([name]) => !isHeader(name));

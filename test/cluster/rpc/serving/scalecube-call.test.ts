@@ -66,8 +66,11 @@ async function startSite(): Promise<void> {
       }
     },
   });
-  const versioned = defineService('v1.shop', { version: '1.0.0', methods: { echo: call<number, number>() } });
-  site.node.rpc.register(versioned, { echo: (value) => value });
+  const versioned = defineService('v1.shop', {
+    version: '1.0.0',
+    methods: { echo: call<number, number>(), 'echo.v2': call<number, number>() },
+  });
+  site.node.rpc.register(versioned, { echo: (value) => value, 'echo.v2': (value) => value });
   await site.plant.pass(3000);
 }
 
@@ -134,6 +137,7 @@ describe('a ScaleCube client', () => {
 
       it('calls the service `v1.shop` for the namespace `v1/shop`', async () => {
         assert.equal(await request(link, 'v1/shop/echo', '7'), '7 | end');
+        assert.equal(await request(link, 'v1/shop/echo.v2', '7'), '7 | end');
       });
 
       it('is the caller, and passes its own headers in both encodings', async () => {
