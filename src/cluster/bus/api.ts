@@ -142,7 +142,7 @@ export interface ConfirmReport extends Receipt {
   }[];
   /** True when the event was sent again after a lost link: delivery is then at least once. */
   readonly resent: boolean;
-  /** Set if other nodes miss the event because its value cannot be sent. The call then rejects with this code. */
+  /** Set if other nodes or a stream miss the event because its value cannot be encoded. The call then rejects with this code. */
   readonly unsendable?: { readonly code: ErrorCode; readonly message: string };
 }
 

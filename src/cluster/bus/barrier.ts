@@ -1,3 +1,5 @@
+import type { ConfirmReport } from './api.ts';
+
 /**
  * A countdown latch for the handlers of one event. The bus uses it to wait for the handlers of one priority before the
  * next priority starts, and for all handlers before it confirms the event as `handled`.
@@ -16,6 +18,8 @@ export class Barrier {
   hasDropped = false;
   /** True once the event was offered to a subscription other than a tap. */
   hasSubscriber = false;
+  /** Set if a stream on this node cannot store the event's value. */
+  unsendable: ConfirmReport['unsendable'];
   /** True if the publisher limits the number of its unconfirmed events, so that no `queueMax` need apply to them. */
   readonly isPaced: boolean;
   /** The first waiting callback. Most barriers have only one, and so need no array. */
@@ -55,6 +59,7 @@ export class Barrier {
     this.hold();
     other.whenOpen(() => {
       this.hasSubscriber ||= other.hasSubscriber;
+      this.unsendable ??= other.unsendable;
       if (other.hasDropped) this.failAsDropped();
       else if (other.isFinal) this.failAsInvalid();
       else this.settle(other.failed === 0);

@@ -169,7 +169,8 @@ class LocalConfirmation implements WheelEntry {
     const { local, dropped } = this.#receipt;
     const confirmed = hasConfirmed ? [this.#deps.self] : [];
     const report = { local, nodes: 0, groups: 0, dropped, confirmed, missing, resent: false };
-    onReport(report, hasConfirmed || this.#localHandlers === undefined);
+    const unsendable = this.#localHandlers?.unsendable;
+    onReport(unsendable ? { ...report, unsendable } : report, hasConfirmed || this.#localHandlers === undefined);
   }
 }
 
@@ -281,7 +282,7 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     const isConfirmed =
       missing.length === 0 && sendResult.lostGroups === 0 && (confirmed.length > 0 || this.level !== 'handled');
     const report = { local, nodes, groups, dropped: dropped - this.#replacedCount, confirmed, missing, resent };
-    const { unsendable } = sendResult;
+    const unsendable = sendResult.unsendable ?? this.done?.unsendable;
     run(isConfirmed || unsendable === undefined ? report : { ...report, unsendable }, isConfirmed);
   }
 

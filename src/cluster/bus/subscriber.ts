@@ -28,6 +28,7 @@ import { type SettleCallbacks, type SharedResult, SubscriberState, type QueuedEv
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.ts';
 import { isThenable } from '../../base/thenable.ts';
 import type { SubscriptionFilter } from './subscription-filter.ts';
+import { toUnsendable } from './unconfirmed.ts';
 
 /** The services of the bus that all its subscriptions share. */
 export interface SubscriberHost {
@@ -454,10 +455,15 @@ export class Subscriber implements SubscriptionStats {
 
   #fail(topic: string, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
-    if (this.options.reportsFailures !== true) this.#reportError('handler', error, topic);
-    // `failAsInvalid` reports a failure that a retry of the same event cannot fix.
-    if (isBadMessage(error)) done?.failAsInvalid();
-    else done?.settle(false);
+    const { reportsFailures, awaited } = this.options;
+    if (reportsFailures !== true) this.#reportError('handler', error, topic);
+    if (done === undefined || !isBadMessage(error)) {
+      done?.settle(false);
+      return;
+    }
+    // Only a stream has both options. Its publisher gets the same error as if the stream were on another node.
+    if (reportsFailures === true && awaited !== undefined) done.unsendable = toUnsendable(error);
+    done.failAsInvalid();
   }
 
   #reportError(kind: BusFaultKind, thrown: unknown, topic?: string): void {

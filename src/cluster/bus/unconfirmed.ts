@@ -1,5 +1,5 @@
 /** The error of an event that was not confirmed. Its `details` are the report. */
-import { ClusterError, type ErrorCode, readField } from '../../base/errors.ts';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base/errors.ts';
 import type { ConfirmReport } from './api.ts';
 
 type Why = ConfirmReport['missing'][number]['why'];
@@ -21,12 +21,12 @@ export function createUnconfirmedError(
   report: ConfirmReport,
   stopReason: string | undefined,
 ): ClusterError {
-  const { missing, dropped, confirmed, unsendable } = report;
+  const { local, missing, dropped, confirmed, unsendable } = report;
   const [first] = missing;
   const subject = `an event on ${topic} is not confirmed`;
   if (stopReason !== undefined) return new ClusterError('stopped', `${subject}: ${stopReason}`, { details: report });
   if (unsendable !== undefined) {
-    const context = { details: report, ran: confirmed.length > 0 };
+    const context = { details: report, ran: local + confirmed.length > 0 };
     return new ClusterError(unsendable.code, `${subject}: ${unsendable.message}`, context);
   }
   if (first === undefined && dropped === 0) {
@@ -39,6 +39,12 @@ export function createUnconfirmedError(
   const reasons = missing.slice(0, namedNodesMax).map(({ node, why }) => `on ${node}, ${failures[why][1]}`);
   // Other subscriptions may have handled the event.
   return new ClusterError(failures[first.why][0], `${subject}: ${reasons.join('; ')}`, { details: report, ran: true });
+}
+
+/** Converts the error of a codec to the field `unsendable` of a report. */
+export function toUnsendable(error: unknown): ConfirmReport['unsendable'] {
+  const { code, message } = ClusterError.from(error, 'invalid-value');
+  return { code, message: withoutCode(message) };
 }
 
 /** For `catch` after `publishConfirmed`: returns the report of an unconfirmed event, and rethrows any other error. */

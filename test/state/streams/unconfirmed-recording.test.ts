@@ -4,6 +4,7 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import { hostOf } from '../../../src/host/host-of.ts';
 import { streams } from '../../../src/state/streams/feature.ts';
 import { recoverReport } from '../../../src/cluster/bus/unconfirmed.ts';
+import { SimCluster } from '../../../src/testing/sim-cluster.ts';
 import { ReplicaCluster } from './replica-cluster.ts';
 
 describe('a leader that is replaced while a recorded event awaits replication', () => {
@@ -59,6 +60,23 @@ describe('a node that takes over a strict stream while no other node can confirm
       });
       assert.deepEqual(gapSequences, [sequence + 1]);
       nodes.killAll();
+    });
+  }
+});
+
+describe('a confirmed event that a stream cannot store', () => {
+  for (const name of ['leader', 'other']) {
+    it(`fails with the error of the codec on the ${name} node, also beside a group`, async () => {
+      const cluster = new SimCluster(1, ['leader', 'other']);
+      const leader = await cluster.settle(cluster.start('leader', { data: 'data', registry: true }));
+      const { bus } = name === 'leader' ? leader : await cluster.settle(cluster.start(name));
+      await cluster.settle(leader.streams.define('readings', { topics: ['/t'] }));
+      await cluster.pass(500);
+      const refusal = { code: 'invalid-value', message: /cache/ };
+      const publish = () => cluster.settle(bus.publishConfirmed('/t', { cache: new WeakMap() }));
+      await assert.rejects(publish(), refusal);
+      bus.subscribe('/t', () => undefined, { group: { name: 'all', strategy: 'random' }, priority: 1 });
+      await assert.rejects(publish(), { ...refusal, ran: true });
     });
   }
 });

@@ -2,7 +2,7 @@ import { ignoringSink } from '../../link/machine/ignoring-sink.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { appendItem, noItems } from '../../../base/collections/append-item.ts';
-import { ClusterError, withoutCode } from '../../../base/errors.ts';
+import { ClusterError } from '../../../base/errors.ts';
 import { WarningLog } from '../../../base/warning-log.ts';
 import type { NodeId } from '../../../base/ids.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
@@ -40,6 +40,7 @@ import type {
 import type { ExplainedNode } from '../explain.ts';
 import type { BusLinkInfo } from '../link-info.ts';
 import type { Peer, PeerInterest } from './peer.ts';
+import { toUnsendable } from '../unconfirmed.ts';
 import { PeerDirectory } from './peer-directory.ts';
 import { serveRequestStream, sendRemoteRequest } from './remote-requests.ts';
 import type { Responder } from '../responder.ts';
@@ -218,8 +219,8 @@ export class ClusterOutlet implements Outlet {
       // If a peer has another codec, the event is also encoded in the basic form.
       event = this.#encoder.encode(message, this.#peers.hasBasicPeers);
     } catch (error) {
-      const { code, message: text } = this.#onUnsendable(message.topic, error);
-      tally.unsendable = { code, message: withoutCode(text) };
+      this.#onUnsendable(message.topic, error);
+      tally.unsendable = toUnsendable(error);
     }
     this.#sendToLanes(receivers, event, message, tally);
     if (event !== undefined) releaseEncoded(event);
@@ -435,11 +436,10 @@ export class ClusterOutlet implements Outlet {
    * Reports a value that cannot be encoded, without making `publish` throw. Values are encoded only if another node has
    * subscribed, so the same call would otherwise succeed or throw depending on who is listening.
    */
-  #onUnsendable(topic: string, thrown: unknown): ClusterError {
+  #onUnsendable(topic: string, thrown: unknown): void {
     this.#metrics.unsendable.add();
     const error = ClusterError.from(thrown, 'invalid-value');
     this.#core.reportFault({ kind: 'unsendable', subscription: undefined, topic, error });
-    return error;
   }
 
   /**
