@@ -17,7 +17,7 @@ import { isSystemService } from '../access/system-names.ts';
 import type { Links } from '../link/api.ts';
 import type { Membership } from '../membership/api.ts';
 import type { Metrics } from '../../io/metrics/api.ts';
-import type { InstanceEvent, ServiceInstance } from './api.ts';
+import type { InstanceEvent, InvokeOptions, ServiceInstance } from './api.ts';
 import type { SharedTable, Tables } from '../table/api.ts';
 import { CallScope, isBackgroundService } from './call-scope.ts';
 import type { ActiveCall } from './calling/call-queue.ts';
@@ -39,7 +39,6 @@ import { LinkCodecs } from './link-values.ts';
 import type {
   ClientOptions,
   IncompatibleInstance,
-  RpcInvokeOptions,
   RpcManager,
   ServiceRegistration,
   WaitOptions,
@@ -363,7 +362,7 @@ export class NodeRpc implements RpcManager, Startable {
     return this.#scope.current();
   }
 
-  invoke(service: string, method: string, input: unknown, options: RpcInvokeOptions = {}): Promise<unknown> {
+  invoke(service: string, method: string, input: unknown, options: InvokeOptions = {}): Promise<unknown> {
     this.#scope.enableTracking();
     return invoke(this.#clients, { service, method, input, options });
   }
@@ -372,7 +371,7 @@ export class NodeRpc implements RpcManager, Startable {
     service: string,
     method: string,
     input: unknown,
-    options: RpcInvokeOptions = {},
+    options: InvokeOptions = {},
   ): AsyncGenerator<unknown, void, undefined> {
     this.#scope.enableTracking();
     return invokeStream(this.#clients, { service, method, input, options });

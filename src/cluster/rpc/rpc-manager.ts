@@ -36,9 +36,9 @@ export interface RpcManager extends RpcApi {
     options?: CallOptions,
   ): Promise<readonly CallAllResult<MethodOutput<Methods[Name]>>[]>;
   /** Calls a method by its name, without types. */
-  invoke(service: string, method: string, input: unknown, options?: RpcInvokeOptions): Promise<unknown>;
+  invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown>;
   /** Calls a method with many items by its name, without types. */
-  invokeStream(service: string, method: string, input: unknown, options?: RpcInvokeOptions): AsyncIterable<unknown>;
+  invokeStream(service: string, method: string, input: unknown, options?: InvokeOptions): AsyncIterable<unknown>;
   /**
    * The current instances, those of this node included. For a contract: only those with a method that a client can
    * call.
@@ -79,9 +79,6 @@ export interface ServiceRegistration extends AsyncDisposable {
 
 /** Options for all calls of a client. */
 export interface ClientOptions extends Given<typeof clientOptions> {}
-
-/** Options of a call by name. */
-export interface RpcInvokeOptions extends InvokeOptions {}
 
 /** Options of `whenAvailable`. */
 export interface WaitOptions extends Given<typeof waitOptions> {}

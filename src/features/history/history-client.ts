@@ -9,7 +9,7 @@ import {
   readOptions,
   removeRangeOptions,
 } from './method-options.ts';
-import type { RpcInvokeOptions } from '../../cluster/rpc/rpc-manager.ts';
+import type { InvokeOptions } from '../../cluster/rpc/api.ts';
 import type { HostNode } from '../../host/host-node.ts';
 import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.ts';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.ts';
@@ -20,7 +20,7 @@ import { compactTimeoutMs, historyService, queryTimeoutMs, wires } from './wires
 /** Creates `node.history`. It calls this node if it serves the histories, and another one otherwise. */
 export function createHistoryClient(node: HostNode): History {
   let isKeptByOthers = false;
-  const chooseTarget = (signal?: AbortSignal): RpcInvokeOptions => {
+  const chooseTarget = (signal?: AbortSignal): InvokeOptions => {
     checkUsable(node);
     const nodes = nodesOf(node.rpc, historyService);
     if (nodes.length > 0) {

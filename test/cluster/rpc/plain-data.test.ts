@@ -56,6 +56,16 @@ describe('plainData', () => {
     });
   }
 
+  it('converts the input of `callAll`', async () => {
+    const cluster = new SimCluster(1, ['server', 'caller']);
+    const server = await cluster.settle(cluster.start('server'));
+    const { rpc } = await cluster.settle(cluster.start('caller'));
+    server.rpc.register(orders, { save: () => new Order() });
+    await cluster.settle(rpc.whenAvailable(orders));
+    const results = await cluster.settle(rpc.callAll(orders, 'save', new Order()));
+    assert.deepEqual(results, [{ node: 'server', instanceId: 'default', kind: 'value', value: plainOrder }]);
+  });
+
   it('keeps Temporal, for which another schema may also describe the string', () => {
     const at = Temporal.Instant.from('2026-03-29T00:30:00Z');
     const kept: PlainData<{ at: Temporal.Instant }> = { at };

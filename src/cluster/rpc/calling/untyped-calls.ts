@@ -9,13 +9,13 @@ import { ClusterError } from '../../../base/errors.ts';
 import type { Unlisten } from '../../../base/listeners.ts';
 import { optionError } from '../../../base/option-checks.ts';
 import type { Resolved } from '../../../config/field.ts';
-import type { MethodKind } from '../api.ts';
+import type { InvokeOptions, MethodKind } from '../api.ts';
 import { callOptions as callOptionFields, invokeOptions } from '../call-fields.ts';
 import { retriedByCaller } from '../machine/retry-policy.ts';
 import type { StreamCaller } from '../call-scope.ts';
 import type { ServiceContract } from '../contract.ts';
 import { findIncompatibility, noHash } from '../mismatch.ts';
-import type { RpcInvokeOptions } from '../rpc-manager.ts';
+import { isPlainDataSchema, toPlainInput } from '../plain-data.ts';
 import type { CallAllResult, CallOptions } from '../service-types.ts';
 import { needsNoReading } from './call-options.ts';
 import { captureCaller } from './calling-context.ts';
@@ -28,7 +28,7 @@ export interface Invocation {
   readonly service: string;
   readonly method: string;
   readonly input: unknown;
-  readonly options: RpcInvokeOptions;
+  readonly options: InvokeOptions;
 }
 
 /** Makes a request-response or one-way call by name. */
@@ -82,7 +82,8 @@ export async function callAll(
   contract: ServiceContract,
   request: { readonly method: string; readonly input: unknown; readonly options: CallOptions },
 ): Promise<readonly CallAllResult<unknown>[]> {
-  const { method: name, input } = request;
+  const name = request.method;
+  const input = isPlainDataSchema(contract.methods[name]?.options.input) ? toPlainInput(request.input) : request.input;
   const options = callOptionFields.read('rpc.callAll', request.options);
   if (options.idempotencyKey !== undefined) {
     throw new ClusterError('invalid-options', 'callAll takes no idempotencyKey, because only one instance would run');
