@@ -28,7 +28,7 @@ import { GuestContext } from '../cluster/rpc/guest-context.ts';
 import { createNodeEnvironment, createOptionSources } from './node-environment.ts';
 import { resolveNodeOptions } from './options/node-options.ts';
 
-const serverOptions = methodOptions({
+export const serverOptions = methodOptions({
   /** The address of the server as `host:port` for TCP without TLS, or as a `ws://` or `wss://` URL. */
   address: having(code<string>('host:port, [ipv6]:port or ws://host:port/path', isServerAddress), { required: true }),
   /**

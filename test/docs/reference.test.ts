@@ -3,6 +3,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { isErrorCode, mayHaveRun } from '../../src/base/errors.ts';
 import * as busMethodFields from '../../src/cluster/bus/method-fields.ts';
+import { callOptions, invokeOptions, registerOptions, streamOptions } from '../../src/cluster/rpc/call-fields.ts';
+import { clientOptions, waitOptions } from '../../src/cluster/rpc/rpc-options.ts';
+import { serverOptions } from '../../src/node/connect-rsocket.ts';
 
 /** Options whose every name must stand in a document, in back quotes. */
 const documented: readonly (readonly [string, string, string])[] = [
@@ -11,16 +14,8 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/features/devices/api/gateway.ts', 'NodeGateway', 'docs/reference/devices.md'],
   ['src/features/rules/api.ts', 'RuleExtensions', 'docs/reference/rules.md'],
   ['src/features/rules/node-rules.ts', 'NodeRules', 'docs/reference/rules.md'],
-  ['src/cluster/rpc/service-types.ts', 'CallOptions', 'docs/reference/rpc.md'],
-  ['src/cluster/rpc/service-types.ts', 'StreamOptions', 'docs/reference/rpc.md'],
   ['src/cluster/rpc/service-types.ts', 'CallContext', 'docs/reference/rpc.md'],
   ['src/cluster/rpc/contract.ts', 'MethodOptions', 'docs/reference/rpc.md'],
-  ['src/cluster/rpc/service-types.ts', 'RegisterOptions', 'docs/reference/rpc.md'],
-  ['src/cluster/rpc/rpc-manager.ts', 'ClientOptions', 'docs/reference/rpc.md'],
-  ['src/cluster/rpc/rpc-manager.ts', 'WaitOptions', 'docs/reference/rpc.md'],
-  ['src/node/connect-rsocket.ts', 'RsocketServerOptions', 'docs/reference/rpc.md'],
-  ['src/cluster/rpc/rpc-manager.ts', 'RpcInvokeOptions', 'docs/reference/rpc.md'],
-  ['src/cluster/rpc/api.ts', 'InvokeOptions', 'docs/reference/rpc.md'],
   ['src/cluster/bus/api.ts', 'BusApi', 'docs/reference/bus.md'],
   ['src/cluster/bus/api.ts', 'Receipt', 'docs/reference/bus.md'],
   ['src/cluster/bus/api.ts', 'ConfirmReport', 'docs/reference/bus.md'],
@@ -32,6 +27,14 @@ const documented: readonly (readonly [string, string, string])[] = [
   ['src/cluster/bus/hooks.ts', 'BusHooks', 'docs/reference/bus.md'],
 ];
 
+const methodFields = [
+  ['docs/reference/bus.md', Object.values(busMethodFields)],
+  [
+    'docs/reference/rpc.md',
+    [callOptions, streamOptions, invokeOptions, registerOptions, clientOptions, waitOptions, serverOptions],
+  ],
+] as const;
+
 describe('the reference', () => {
   it('agrees with mayHaveRun for each RPC error code', () => {
     const rows = rowsOf('docs/reference/rpc.md');
@@ -42,18 +45,19 @@ describe('the reference', () => {
     }
   });
 
-  it('names every option of the methods of the bus', () => {
-    const text = readFileSync('docs/reference/bus.md', 'utf8');
-    const words = new Set([...text.matchAll(/`([^`\n]+)`/g)].flatMap(([, code = '']) => code.split(/\W+/)));
-    const names = Object.values(busMethodFields).flatMap((one) =>
-      typeof one === 'number' ? [] : Object.keys(one.shape),
-    );
-    assert.ok(names.includes('concurrency'));
-    assert.deepEqual(
-      names.filter((name) => !words.has(name.replace(/Ms$/, ''))),
-      [],
-    );
-  });
+  for (const [document, declared] of methodFields) {
+    it(`names every option of the methods in ${document}`, () => {
+      const text = readFileSync(document, 'utf8');
+      const words = new Set([...text.matchAll(/`([^`\n]+)`/g)].flatMap(([, code = '']) => code.split(/\W+/)));
+      const names = declared.flatMap((one) => (typeof one === 'number' ? [] : Object.keys(one.shape)));
+      assert.ok(names.includes('timeoutMs'));
+      // `holdItems` is internal.
+      assert.deepEqual(
+        names.filter((name) => name !== 'holdItems' && !words.has(name.replace(/Ms$/, ''))),
+        [],
+      );
+    });
+  }
 
   for (const [source, name, document] of documented) {
     it(`names every member of ${name} in ${document}`, () => {

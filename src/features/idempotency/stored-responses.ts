@@ -181,7 +181,7 @@ export class StoredResponses {
     idempotencyMetrics.evicted.in(this.#deps.metrics).add(count);
     this.#log.warn(
       'the store of idempotency keys is full and evicts the oldest, so a late repetition runs its handler again; ' +
-        'lower keepAnswersMs of busy services, or return smaller answers',
+        'lower keepAnswers of busy services, or return smaller answers',
       { count },
     );
     return true;
