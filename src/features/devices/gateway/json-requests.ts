@@ -5,8 +5,7 @@
  */
 import { deviceTopics } from '../../../cluster/access/device-topics.ts';
 import { isRecord } from '../../../config/field-errors.ts';
-import { isDate } from '../../../base/data.ts';
-import { findJsonError } from '../../../base/json-data.ts';
+import { findJsonError, isJsonString } from '../../../base/json-data.ts';
 import { textToBytes } from '../../../base/text.ts';
 import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.ts';
 import { builtInRequests, toOutput, toServiceRequest } from '../session/named-requests.ts';
@@ -53,7 +52,7 @@ function toResponse(topic: string, id: unknown, answer: DirectoryAnswer): Decode
   }
   const output = toOutput(answer) ?? null;
   // JSON would turn a Map into {} and NaN into null.
-  const unfit = 'output' in answer ? findJsonError(output, isDate) : undefined;
+  const unfit = 'output' in answer ? findJsonError(output, isJsonString) : undefined;
   const error = answer.error ?? (unfit && { code: 'invalid-value', message: `the output is not JSON: ${unfit.why}` });
   const response = error === undefined ? { id, output } : { id, error };
   return { kind: 'send', message: { ...message, topic, payload: textToBytes(JSON.stringify(response)) } };

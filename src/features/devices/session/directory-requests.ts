@@ -84,11 +84,16 @@ export async function handleDirectoryRequest(
 }
 
 function isAuthorizedFor(
-  { sessions }: DirectoryRequestDeps,
+  { sessions, devices }: DirectoryRequestDeps,
   { allows, client }: Requester,
   device: DeviceRef,
 ): boolean {
-  return allows(device) || sessions.find(device)?.client === client;
+  if (allows(device)) return true;
+  const session = sessions.find(device);
+  if (session?.client !== client) return false;
+  // The permissions of a pooled client can change while it holds the device.
+  const parent = devices.find(session)?.via;
+  return client.isPooled !== true || (parent !== undefined && allows(parent));
 }
 
 /** Resolves with `undefined` if the client may make the request, and otherwise with what it gets instead. */

@@ -294,6 +294,7 @@ export class ProgramSession implements DeviceSession {
     const cancel = new CancelSource();
     const serve = async (): Promise<unknown> => {
       if (pauseMs > 0) await endsInTime(deps.clock, pauseMs, this.closed);
+      if (this.endError !== undefined) throw this.endError;
       const timed = request.kind === 'request' ? { ...request, timeoutMs: timeoutMs - pauseMs, cancel } : request;
       return toOutput(
         await serveRequest(deps, inbox.toRequester(noEnvelope), this.ref, inbox.withoutSecretInput(timed)),

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { ClusterError, readField } from '../../../../src/base/errors.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
 import type { FrameMessage } from '../../../../src/features/devices/api/device-definition.ts';
+import type { Authenticate } from '../../../../src/features/devices/api/device.ts';
 import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.ts';
-import { join, put, request, startBrokers } from '../network/listeners/fleet-site.ts';
+import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.ts';
 import { replyTo, Site } from '../network/listeners/site.ts';
 
 /** Two nodes answer. `start` first sends its device a command, and waits for the reply. */
@@ -18,6 +19,7 @@ async function open(): Promise<{ site: Site; calls: string[] }> {
       },
       refuse: () => Promise.reject(new ClusterError('unauthorized', 'the card is blocked')),
       bug: () => Promise.reject(new TypeError('a secret of the node')),
+      day: () => Temporal.PlainDate.from('2030-01-31'),
       start: async (_, { device }) => readField(await devices.command(device, 'unlock'), 'output'),
     });
     await site.settle(responder.ready());
@@ -85,6 +87,7 @@ describe('a request of a device', () => {
     const [command = ''] = await device.say('p/d/ask/start');
     assert.deepEqual(await device.say('p/d/reply', replyTo(command, 'open')), ['p/d/answer/start {"output":"open"}']);
     assert.equal(await request(site, 'POST /p/d/ask/double', '{"input":5}'), '200 {"output":10}');
+    assert.equal(await request(site, 'POST /p/d/ask/day', '{}'), '200 {"output":"2030-01-31"}');
     assert.match(await request(site, 'POST /p/d/ask/refuse', '{}'), /^200 .*the card is blocked/);
     assert.match(await request(site, 'POST /p/d/ask/double', '{"amperes":5}'), /^400 .*id and input/);
     assert.deepEqual(calls, ['p/d', 'p/d']);
@@ -103,6 +106,51 @@ describe('a request of a device', () => {
     assert.equal(await say('ask double 4'), '8\n');
     assert.match(await say('ask refuse'), /the card is blocked\n$/);
     assert.deepEqual([await say('ask start'), await say('reply open')], ['unlock\n', 'open\n']);
+  });
+});
+
+describe('the permission for a request', () => {
+  it('is that of its topic on a broker, and ends at the tenant', async () => {
+    const { site, calls } = await open();
+    await site.deploy(acme);
+    await put(site, 'p/e', { secrets: { password: 'secret-of-e' } });
+    await put(site, 'tenant--acme.p/d', { secrets: { password: 'secret-of-d' } });
+    await startBrokers(site, { logins: [{ kind: 'devices' }] });
+    const neighbour = await join(site, 'p/e:secret-of-e', ['p/e/answer/+']);
+    assert.deepEqual(await neighbour.say('p/d/ask/double', { input: 1 }), []);
+    assert.deepEqual(await neighbour.say('p/e/ask/double', { input: 1 }), ['p/e/answer/double {"output":2}']);
+    const namesake = await join(site, 'tenant--acme.p/d:secret-of-d', ['p/d/answer/+']);
+    assert.match(String(await namesake.say('p/d/ask/double', { input: 1 })), /no-responders/);
+    assert.deepEqual(calls, ['p/e']);
+  });
+
+  it('ends over HTTP when the login no longer allows the device, although that is still online', async () => {
+    const { site, calls } = await open();
+    let allowed = 'd';
+    const authenticate: Authenticate = async () => {
+      const own = allowed;
+      return { kind: 'admitted', allows: ({ id }) => id === own };
+    };
+    await site.listen({ listen: 'http://a:7000', authenticate, onlineFor: '10m' });
+    const post = (path: string): Promise<string> => request(site, `POST ${path}?user=u&password=secret`, '{}');
+    assert.match(await post('/p/d/report'), /^20/);
+    assert.match(await post('/p/d/ask/double'), /^200/);
+    allowed = 'e';
+    await site.pass(61_000);
+    assert.match(await post('/p/d/ask/double'), /^403/);
+    assert.deepEqual(calls, ['p/d']);
+  });
+
+  it('ends with a session, also if a quota has delayed the request', async () => {
+    const { site, calls } = await open();
+    const { devices } = site.node('a');
+    const session = await site.settle(devices.connect('p', 'd', { quotas: { messagesPerSecondMax: 1 } }));
+    const requests = Promise.allSettled([1, 2, 3, 4].map((input) => session.request('double', input)));
+    await site.pass(100);
+    const before = calls.length;
+    await site.settle(devices.kick('p/d'));
+    assert.equal((await site.settle(requests)).at(-1)?.status, 'rejected');
+    assert.equal(calls.length, before);
   });
 });
 
