@@ -38,7 +38,7 @@ const ownPaths: readonly (readonly [test: RegExp, paths: readonly string[]])[] =
   [/console/, ['web/', 'scripts/forms/']],
   [/deployment/, ['deploy/']],
   [/device-clients|devices-guide/, ['src/features/devices/network/']],
-  [/device-sessions|write-a-device/, ['src/features/devices/gateway/']],
+  [/device-sessions|write-a-device/, ['src/features/devices/gateway/', 'src/features/devices/session/']],
   [/edge-and-hub/, ['src/features/edge/', 'examples/edge']],
   [/from-mosquitto/, ['src/cli/import/']],
   [/history-databases/, ['src/features/history/databases/']],

@@ -6,7 +6,7 @@ import type { Payer } from '../../../src/cluster/access/machine/quotas.ts';
 import { Usage } from '../../../src/cluster/access/usage.ts';
 import { LinkAccounts } from '../../../src/cluster/rpc/serving/link-accounts.ts';
 import type { DeviceClient } from '../../../src/features/devices/api/device.ts';
-import type { Sessions } from '../../../src/features/devices/session/session-client.ts';
+import { SessionTable } from '../../../src/features/devices/session/session-table.ts';
 import { ClientCharges } from '../../../src/features/devices/session/client-charges.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
@@ -118,11 +118,13 @@ describe('the backstop of the heap guard', () => {
 
   it('closes the connection of a device', async () => {
     const node = new Node();
-    const sessions = { of: () => [], find: () => undefined } as unknown as Sessions;
-    const client = { close: (reason: string) => void node.closed.push(reason) } as unknown as DeviceClient;
+    const client = {
+      clientId: 'd',
+      close: (reason: string) => void node.closed.push(reason),
+    } as unknown as DeviceClient;
     new ClientCharges({
       usage: node.usage,
-      sessions,
+      sessions: new SessionTable(),
       payerOf: payer,
       countsConnectionsAndMessages: true,
     }).startCharging(client, 'p/d');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.ts';
 import type { DeviceClient, DeviceRef } from '../../../src/features/devices/api/device.ts';
-import type { Sessions } from '../../../src/features/devices/session/session-client.ts';
+import type { SessionTable } from '../../../src/features/devices/session/session-table.ts';
 import { describeCases, type TestRunner } from '../../../src/testing/conformance/suite.ts';
 
 /**
@@ -9,11 +9,11 @@ import { describeCases, type TestRunner } from '../../../src/testing/conformance
  * speaks for it, and its epoch is a number that grows with each new session. Each test gets an empty table for 5,000
  * sessions, 100 for each client.
  */
-export function checkSessions(runner: TestRunner, name: string, make: () => Sessions): void {
+export function checkSessions(runner: TestRunner, name: string, make: () => SessionTable): void {
   describeCases(runner, `${name} as a table of sessions`, cases, (check) => check(make()));
 }
 
-const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
+const cases: Readonly<Record<string, (sessions: SessionTable) => void>> = {
   'finds what was opened, by product and id': (sessions) => {
     const client = stubClient();
     const session = open(sessions, device(1), client);
@@ -113,11 +113,15 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
   },
 };
 
-function open(sessions: Sessions, ref: DeviceRef, client: DeviceClient): NonNullable<ReturnType<Sessions['open']>> {
+function open(
+  sessions: SessionTable,
+  ref: DeviceRef,
+  client: DeviceClient,
+): NonNullable<ReturnType<SessionTable['open']>> {
   return must(sessions.open(ref, client), 'capacity for a session');
 }
 
-function listen(sessions: Sessions): string[] {
+function listen(sessions: SessionTable): string[] {
   const events: string[] = [];
   sessions.listen((event) => {
     const previous = event.kind === 'replaced' ? ` for ${event.previous.epoch}` : '';

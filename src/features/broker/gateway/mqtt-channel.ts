@@ -16,10 +16,7 @@ export interface ChannelOwner {
   isValidFirstByte?(byte: number): boolean;
   /** Receives the bytes of each packet. They are valid only during the call. */
   onFrame(bytes: Uint8Array): FrameAction;
-  /**
-   * Receives the start of a packet that exceeds the size limit, after the rest has been skipped. Such a packet is an
-   * error if this method is missing, and for MQTT 5 clients, which know the limit.
-   */
+  /** With `skipsOversized`, receives the start of a packet above the size limit, after the rest has been skipped. */
   onLarge?(start: Uint8Array): FrameAction;
   /** Called if the bytes are not a packet, or the packet is too large. The owner MUST close the channel. */
   onInvalidPacket(error: 'malformed' | 'too-large'): void;
@@ -85,7 +82,7 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #writeNow = (): void => this.#write();
   readonly #flush = (): void => this.#writeBudget.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
-  /** The connection's entry in the limit for unauthenticated connections. Released by `handOver` or on close. */
+  /** The connection's entry in the limit for unauthenticated connections. Released by `admit` or on close. */
   #preAuthEntry: UnauthenticatedConnection | undefined;
   /**
    * Packets for the next write. The array is allocated for each write, because a long-lived one would be promoted to
@@ -115,12 +112,10 @@ export class MqttChannel implements ConnectionHandlers {
   /** When the silence timeout last restarted: on received bytes, or after a period in which silence did not count. */
   #lastSeenAt: MonotonicMs;
   #cancelSilenceTimer: CancelTimer | undefined;
-  /** The client's MQTT version. The owner sets it. */
-  version: 4 | 5 = 4;
 
   /**
    * `preAuthEntry` is passed separately because `deps` lives as long as the channel, whereas the entry should be
-   * garbage-collected after `handOver`.
+   * garbage-collected after `admit`.
    */
   constructor(deps: ChannelDeps, packetBytesMax: number, preAuthEntry?: UnauthenticatedConnection) {
     this.#deps = deps;
@@ -166,16 +161,14 @@ export class MqttChannel implements ConnectionHandlers {
     this.#deps.connection.listen(this);
   }
 
-  /** Passes the channel to another owner, with a new size limit for packets. Called when the client is admitted. */
-  handOver(owner: ChannelOwner, packetBytesMax: number): void {
+  /** Called when the client is admitted, with its size limit for packets. */
+  admit(packetBytesMax: number, skipsOversized: boolean): void {
     this.#preAuthEntry?.leave();
     this.#preAuthEntry = undefined;
     // An admitted client must not wait behind many clients that are still connecting.
     this.#deps.connection.reserveReadTime?.();
-    this.#owner = owner;
     this.#framer.bytesMax = packetBytesMax;
-    const isLargeAnError = this.version === 5 || owner.onLarge === undefined;
-    this.#framer.onLarge = isLargeAnError ? undefined : (start) => owner.onLarge?.(start) ?? 'stop';
+    this.#framer.onLarge = skipsOversized ? (start) => this.#owner?.onLarge?.(start) ?? 'stop' : undefined;
   }
 
   /** Calls `onSilence` when nothing has arrived for `silenceMs`. 0 disables the timeout. */

@@ -177,13 +177,8 @@ export class MqttServer {
       packetBytesMax,
       bufferedBytesMax,
       onHandshakeEnded: this.#onHandshakeEnded,
-      onClientCountChange: this.#countClient,
     });
   }
-
-  readonly #countClient = (change: 1 | -1): void => {
-    this.counters.clients += change;
-  };
 
   /** Called when a client is admitted or has disconnected, so that the next queued connection can start. */
   readonly #onHandshakeEnded = (): void => {

@@ -23,8 +23,6 @@ export interface PacketPortDeps {
   readonly bufferedBytesMax: number;
   /** Called once, when the client is admitted or has disconnected. */
   readonly onHandshakeEnded: () => void;
-  /** Called with 1 when a client is admitted, and with -1 when it disconnects. */
-  readonly onClientCountChange: (change: 1 | -1) => void;
 }
 
 /**
@@ -77,12 +75,10 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   admit({ idleTimeoutMs, skipsOversized }: PacketLimits): void {
     if (!this.#isConnecting || this.closed) return;
     const { channel, packetBytesMax } = this.#deps;
-    // The channel uses the version only to decide whether an oversized packet is an error.
-    channel.version = skipsOversized ? 4 : 5;
-    channel.handOver(this, packetBytesMax);
+    channel.admit(packetBytesMax, skipsOversized);
     channel.setSilenceTimeout(idleTimeoutMs);
     this.#isCounted = true;
-    this.#deps.onClientCountChange(1);
+    this.#deps.counters.clients += 1;
     this.#endHandshake();
   }
 
@@ -168,7 +164,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   onClosed(): void {
-    if (this.#isCounted) this.#deps.onClientCountChange(-1);
+    if (this.#isCounted) this.#deps.counters.clients -= 1;
     this.#endHandshake();
     this.#handlers?.onClosed();
   }

@@ -5,11 +5,12 @@ import { goodValues } from '../directory/good-values.ts';
 import { type DevicePublisher, findReportTimeMs } from '../session/device-publisher.ts';
 import type { OnlineDevices } from '../session/online-devices.ts';
 import { RetainedStates } from './retained-states.ts';
-import type { Session, Sessions } from '../session/session-client.ts';
+import type { Session } from '../session/session-client.ts';
+import type { SessionTable } from '../session/session-table.ts';
 
 export interface RetainedDeps {
   readonly host: GatewayHost;
-  readonly sessions: Sessions;
+  readonly sessions: SessionTable;
   readonly devices: OnlineDevices;
   readonly publisher: DevicePublisher;
 }

@@ -1,10 +1,11 @@
 import { findTextCost, heapCosts, type Payer } from '../../../cluster/access/machine/quotas.ts';
 import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.ts';
-import type { Session, SessionClient, Sessions } from './session-client.ts';
+import type { Session, SessionClient } from './session-client.ts';
+import type { SessionTable } from './session-table.ts';
 
 export interface ClientChargesDeps {
   readonly usage: Usage;
-  readonly sessions: Sessions;
+  readonly sessions: SessionTable;
   readonly payerOf: (user: string) => Payer;
   /** False in a broker, which counts connections and messages itself. */
   readonly countsConnectionsAndMessages: boolean;

@@ -14,7 +14,8 @@ import type { GatewayCounters } from './gateway-counters.ts';
 import { orderKeyOf, type OnlineDevices } from './online-devices.ts';
 import type { ServiceRequestHandler } from './service-request-handler.ts';
 import type { DeviceServiceRequest } from '../api/service-requests.ts';
-import type { Envelope, SessionClient, Sessions } from './session-client.ts';
+import type { Envelope, SessionClient } from './session-client.ts';
+import type { SessionTable } from './session-table.ts';
 
 /** Looks up what a protocol needs from the device directory. Rejects if the records are unavailable. */
 export type QueryDirectory = (request: DirectoryQuestion) => Promise<DirectoryAnswer>;
@@ -24,7 +25,7 @@ export interface DirectoryRequestDeps {
   readonly hasOrdinaryTopics: boolean;
   readonly host: GatewayHost;
   readonly products: Products | undefined;
-  readonly sessions: Sessions;
+  readonly sessions: SessionTable;
   readonly devices: OnlineDevices;
   readonly counters: GatewayCounters;
   /** The requests that are being served. A stopping node waits for them. */

@@ -16,14 +16,15 @@ import { refToName } from '../directory/device-name.ts';
 import type { GatewayHost, Relay } from '../directory/gateway-host.ts';
 import type { GatewayCounters } from './gateway-counters.ts';
 import type { ClientCharges } from './client-charges.ts';
-import type { Session, SessionClient, SessionEvent, Sessions } from './session-client.ts';
+import type { Session, SessionClient, SessionEvent } from './session-client.ts';
+import type { SessionTable } from './session-table.ts';
 
 export interface OnlineDevicesDeps {
   /** This node's side of the device directory. It announces online devices to the cluster, and stores their values. */
   readonly host: GatewayHost;
   /** Counts clients and devices against the quotas of their logins. */
   readonly charges: ClientCharges;
-  readonly sessions: Sessions;
+  readonly sessions: SessionTable;
   readonly counters: GatewayCounters;
   /** Sends a command to the device of a session, and resolves with its output. */
   readonly command: (session: Session, command: PortCommand) => Promise<unknown>;
@@ -82,7 +83,7 @@ const allStates = Array.from({ length: 64 }, () => new WeakMap<Session, OnlineDe
 
 /**
  * Tracks the devices that the clients of one gateway carry. The gateway and its inboxes call it when clients connect,
- * send and disconnect. It keeps two structures consistent: the session table (`Sessions`), which maps a device to its
+ * send and disconnect. It keeps two structures consistent: the `SessionTable`, which maps a device to its
  * client and may be shared with other gateways, and the node's device host, which announces the device to the cluster.
  *
  * A device is online from `open` until its session ends. That happens when its client disconnects (`remove`), when the

@@ -9,7 +9,6 @@
  * - The directory is the cluster's store of known devices. `host` is this node's access to it.
  * - The outcome `taken` means that a message was accepted, and the permission `speak` allows sending as a device.
  */
-import type { Unlisten } from '../../../base/listeners.ts';
 import type { Payer } from '../../../cluster/access/machine/quotas.ts';
 import type { DeviceClient, DeviceRef, MessageOutcome, TransportMessage } from '../api/device.ts';
 
@@ -52,26 +51,6 @@ export interface Session {
   readonly client: SessionClient;
   /** Grows with each session of the table, so that the late end of an old session never closes a newer one. */
   readonly epoch: number;
-}
-
-/** The devices that are connected to this node. A device has one session; a client can carry many devices. */
-export interface Sessions {
-  readonly size: number;
-  /**
-   * Opens a session and replaces the device's earlier one. If the same client already has the session, returns that
-   * one. Returns `undefined` and changes nothing if the table is full.
-   */
-  open(device: DeviceRef, client: SessionClient): Session | undefined;
-  /** Whether `open` has capacity for a device that has no session. */
-  hasRoom?(client: SessionClient): boolean;
-  find(device: DeviceRef): Session | undefined;
-  /** Ends a session. Returns false if it has already ended or a newer one has replaced it. */
-  close(session: Session): boolean;
-  /** The sessions that a client carries. */
-  of(client: SessionClient): readonly Session[];
-  all(): readonly Session[];
-  /** Calls `listener` for each later change, in order, before `open` or `close` returns. */
-  listen(listener: (event: SessionEvent) => void): Unlisten;
 }
 
 /**

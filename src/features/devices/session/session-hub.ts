@@ -27,7 +27,8 @@ import { createGatewayCounters, type GatewayCounters, type RefusedMessage } from
 import type { CheckLogin, InboxDeps } from './inbox-deps.ts';
 import { OnlineDevices } from './online-devices.ts';
 import type { ServiceRequestHandler } from './service-request-handler.ts';
-import type { Session, SessionClient, Sessions } from './session-client.ts';
+import type { Session, SessionClient } from './session-client.ts';
+import type { SessionTable } from './session-table.ts';
 
 /** Maximum wait of a stopping node for the replies to earlier commands. It covers the default timeout of a command. */
 const repliesMsMax = 10_000;
@@ -51,7 +52,7 @@ export interface SessionDeps extends Pick<PublisherDeps, 'history' | 'rolloutHoo
    */
   readonly durablePublisher?: DurablePublisher | undefined;
   /** The session table. If the hubs of a node share it, a device has one session regardless of its transport. */
-  readonly sessions: Sessions;
+  readonly sessions: SessionTable;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

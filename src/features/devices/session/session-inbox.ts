@@ -427,7 +427,7 @@ export class SessionInbox implements ClientInbox {
    */
   #canSkipSession(device: DeviceRef): boolean {
     const { sessions, host } = this.#deps;
-    if (!this.#mayBeOrdinaryTopic(device) || sessions.hasRoom?.(this.#client) !== false) return false;
+    if (!this.#mayBeOrdinaryTopic(device) || sessions.hasRoom(this.#client)) return false;
     host.reportDrop(device, `it is not online, because ${this.#client.clientId} or its node has too many devices`);
     return true;
   }

@@ -3,7 +3,7 @@ import { SmallMap } from '../../../base/collections/small-map.ts';
 import { SplitMap } from '../../../base/collections/split-map.ts';
 import { Listeners, type Unlisten } from '../../../base/listeners.ts';
 import type { DeviceRef } from '../api/device.ts';
-import type { Session, SessionClient, SessionEvent, Sessions } from './session-client.ts';
+import type { Session, SessionClient, SessionEvent } from './session-client.ts';
 
 export interface SessionTableOptions {
   /**
@@ -23,7 +23,7 @@ export interface SessionTableOptions {
  * connection) through which it gets its commands, and a client can have many. Opening a session for a device replaces
  * its previous one. Gateways look sessions up by device, and by client for cleanup on disconnect.
  */
-export class SessionTable implements Sessions {
+export class SessionTable {
   readonly #sessionsMax: number;
   readonly #perClientMax: number;
   readonly #byDevice = new SplitMap<string, Session>(hashText);
@@ -46,7 +46,7 @@ export class SessionTable implements Sessions {
     return this.#byDevice.size;
   }
 
-  /** Returns `undefined` if the client or the table is full. */
+  /** Returns the existing session if the same client has it, and `undefined` if the client or the table is full. */
   open(device: DeviceRef, client: SessionClient): Session | undefined {
     const key = deviceKey(device);
     const previous = this.#byDevice.get(key);
@@ -69,6 +69,7 @@ export class SessionTable implements Sessions {
     return session;
   }
 
+  /** Whether `open` has capacity for a device that has no session. */
   hasRoom(client: SessionClient): boolean {
     const sessionCount = this.#byClient.get(client)?.size ?? 0;
     return sessionCount < (client.devicesMax ?? this.#perClientMax) && this.#byDevice.size < this.#sessionsMax;
@@ -81,6 +82,7 @@ export class SessionTable implements Sessions {
     return this.#lastFound;
   }
 
+  /** Returns false if the session has already ended, or a newer one has replaced it. */
   close(session: Session): boolean {
     const key = deviceKey(session.device);
     if (this.#byDevice.get(key) !== session) return false;
@@ -98,6 +100,7 @@ export class SessionTable implements Sessions {
     return [...this.#byDevice.values()];
   }
 
+  /** Calls `listener` for each later change, in order, before `open` or `close` returns. */
   listen(listener: (event: SessionEvent) => void): Unlisten {
     return this.#listeners.add(listener);
   }
