@@ -45,13 +45,13 @@ export function answerCharger(session: ProductSession<typeof charger>): OcppHand
       },
     ),
     MeterValues: on(
-      { meterValue: z.array(z.object({ timestamp: z.string(), sampledValue: z.array(sample) })) },
-      async ({ meterValue }) => {
+      { connectorId: z.int(), meterValue: z.array(z.object({ timestamp: z.string(), sampledValue: z.array(sample) })) },
+      async ({ connectorId, meterValue }) => {
         for (const { timestamp, sampledValue } of meterValue) {
           const energyWh = findValue(sampledValue, 'Energy.Active.Import.Register');
           const temperature = findValue(sampledValue, 'Temperature');
-          // With an id, a reading that the charger repeats is stored once.
-          await session.report({ energyWh, temperature }, { time: timestamp, id: timestamp });
+          // With an id, a reading that the charger repeats is stored once. Connectors often measure at the same time.
+          await session.report({ energyWh, temperature }, { time: timestamp, id: `${connectorId} ${timestamp}` });
         }
         return {};
       },
